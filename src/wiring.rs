@@ -14,13 +14,13 @@ use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_bmc::vendor::Vendor;
 use baton_cluster::{Cluster, Options};
-use baton_compute::{ComputeOptions, NeutronClient, NovaClient, ServiceLogin};
+use baton_compute::{CinderClient, ComputeOptions, NeutronClient, NovaClient, ServiceLogin};
 use baton_config::Config;
-use baton_deploy::conductor::Deployments;
+use baton_config::sections::Login;
+use baton_deploy::conductor::{Deployments, Services};
 use baton_deploy::config_drive::DriveCheck;
 use baton_model::env::Env;
 use baton_model::port::compute::Compute;
-use baton_model::port::network::Networks;
 use baton_model::port::service::Service;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,18 +40,7 @@ impl Process {
         let (io, env) = (runtimes.io(), clocks::env());
         // What is wrong with the configuration shows before anything is touched.
         let compute = compute_client(config, &env)?;
-        let glance = config.image_login().map(|login| {
-            let options = ComputeOptions::from_login(&login)?;
-            let tls = options.tls()?;
-            let service: Arc<dyn Service> = Arc::new(ServiceLogin::new(options)?);
-            anyhow::Ok((service, tls))
-        });
-        let glance = glance.transpose()?;
-        let networks = config.network_login().map(|login| {
-            let client = NeutronClient::new(ComputeOptions::from_login(&login)?)?;
-            anyhow::Ok(Arc::new(client) as Arc<dyn Networks>)
-        });
-        let networks = networks.transpose()?;
+        let services = services(config)?;
         let certificates = Certificates::load(config)
             .context("a listener cannot speak TLS (cert_file and key_file of [api] or [admin])")?;
         let policy = Policy::load(config)?;
@@ -92,15 +81,7 @@ impl Process {
         };
         let conductor = Conductor::start(parts, Settings::from(config));
         let (nodes, runtime) = (conductor.nodes(), io.clone());
-        let deployments = Deployments::open(
-            config,
-            &env,
-            state.clone(),
-            nodes,
-            glance,
-            networks,
-            runtime,
-        );
+        let deployments = Deployments::open(config, &env, state.clone(), nodes, services, runtime);
         let deployments = deployments.map_err(anyhow::Error::msg)?;
         if let Some(deployments) = &deployments {
             conductor.set_agents(Arc::new(deployments.clone()));
@@ -203,4 +184,22 @@ fn compute_client(config: &Config, env: &Env) -> anyhow::Result<Option<Arc<dyn C
     };
     let client = NovaClient::new(options, env.entropy.clone())?;
     Ok(Some(Arc::new(client)))
+}
+
+/// The other services of OpenStack that baton has a login at.
+fn services(config: &Config) -> anyhow::Result<Services> {
+    let plain = |login: Login| ServiceLogin::new(ComputeOptions::from_login(&login)?);
+    let with_tls = |login: Login| {
+        let options = ComputeOptions::from_login(&login)?;
+        let tls = options.tls()?;
+        let service: Arc<dyn Service> = Arc::new(ServiceLogin::new(options)?);
+        anyhow::Ok((service, tls))
+    };
+    let neutron = config.network_login().map(plain).transpose()?;
+    let cinder = config.volume_login().map(plain).transpose()?;
+    Ok(Services {
+        glance: config.image_login().map(with_tls).transpose()?,
+        neutron: neutron.map(|login| Arc::new(NeutronClient::new(login)) as _),
+        cinder: cinder.map(|login| Arc::new(CinderClient::new(login)) as _),
+    })
 }

@@ -38,6 +38,8 @@ const fn time_of_bmc(request: &NodeRequest) -> Duration {
         // As long as the node actor waits for it.
         NodeRequest::Ask(call) if call.is_laborious() => WALK_PATIENCE,
         NodeRequest::Ask(_) => READ_PATIENCE,
+        // Neutron answers when it has set the switch.
+        NodeRequest::Connect(_) => BUSY,
         _ => Duration::ZERO,
     }
 }

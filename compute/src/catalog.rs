@@ -27,7 +27,10 @@ struct Endpoint {
 /// The error says what was looked for and what there is.
 pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<String, String> {
     let services = catalog.iter().filter(|service| {
-        service.service_type == options.service_type
+        // Older clouds list Cinder by its former type only.
+        let is_alias =
+            options.service_type == "block-storage" && service.service_type == "volumev3";
+        (service.service_type == options.service_type || is_alias)
             && options
                 .service_name
                 .as_ref()

@@ -2,7 +2,7 @@
 
 use crate::answer;
 use crate::catalog;
-use crate::http::{HttpAnswer, NoAnswer};
+use crate::http::HttpAnswer;
 use crate::identity::Token;
 use crate::login::ServiceLogin;
 use crate::options::{ComputeOptions, OptionsError};
@@ -51,8 +51,7 @@ impl NovaClient {
         Ok(Self { login, entropy })
     }
 
-    /// Sends what `make` makes; after a 401 once more with a fresh token. `may_send` is asked each time, after the wait
-    /// for a token and right before the request leaves.
+    /// Sends a request. `may_send` is asked after the wait for a token, right before the request leaves.
     async fn ask(
         &self,
         method: &str,
@@ -60,20 +59,11 @@ impl NovaClient {
         body: &Bytes,
         may_send: MaySend<'_>,
     ) -> Result<HttpAnswer, ComputeError> {
-        let mut refused = false;
-        loop {
-            let token = self.login.token().await?;
-            let request = self.request(method, path, body.clone(), token.as_deref())?;
-            if !may_send() {
-                return Err(ComputeError::Withheld);
-            }
-            let answer = self.login.http.exchange(request).await.map_err(no_answer)?;
-            let (401, false, Some(token)) = (answer.status, refused, &token) else {
-                return Ok(answer);
-            };
-            refused = true;
-            self.login.forget(&token.secret).await;
-        }
+        let make = |token: Option<&Token>| {
+            let request = self.request(method, path, body.clone(), token)?;
+            may_send().then_some(request).ok_or(ComputeError::Withheld)
+        };
+        self.login.send(make).await
     }
 
     fn request(
@@ -106,14 +96,6 @@ impl NovaClient {
                 reason: reason.into(),
             }
         })
-    }
-}
-
-fn no_answer(NoAnswer { trouble, reason }: NoAnswer) -> ComputeError {
-    ComputeError::Unavailable {
-        trouble,
-        reason: reason.into(),
-        retry_after: None,
     }
 }
 

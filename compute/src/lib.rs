@@ -8,13 +8,16 @@
 mod answer;
 mod auth;
 mod catalog;
+mod cinder;
 mod client;
 mod http;
 mod identity;
 mod login;
 mod neutron;
 mod options;
+mod rest;
 
+pub use cinder::CinderClient;
 pub use client::NovaClient;
 pub use login::ServiceLogin;
 pub use neutron::NeutronClient;

@@ -1,18 +1,21 @@
 //! [`ServiceLogin`]: a login at Keystone for one service, with its token.
 
-use crate::http::Http;
+use crate::http::{Http, HttpAnswer, NoAnswer};
 use crate::identity::{Identity, Token};
 use crate::options::{ComputeOptions, OptionsError};
 use baton_model::port::BoxFuture;
 use baton_model::port::compute::ComputeError;
 use baton_model::port::service::{Access, NoAccess, Service};
 use baton_model::secret::Secret;
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::Request;
 use std::sync::Arc;
 
 /// See the module.
 pub struct ServiceLogin {
     options: ComputeOptions,
-    pub(crate) http: Http,
+    http: Http,
     identity: Option<Identity>,
 }
 
@@ -35,10 +38,33 @@ impl ServiceLogin {
     }
 
     /// A token that is good for now; `None` if the service wants none.
-    pub(crate) async fn token(&self) -> Result<Option<Arc<Token>>, ComputeError> {
+    async fn token(&self) -> Result<Option<Arc<Token>>, ComputeError> {
         match &self.identity {
             Some(identity) => identity.token(&self.http, &self.options).await.map(Some),
             None => Ok(None),
+        }
+    }
+
+    /// Sends what `make` makes; after a 401 once more with a fresh token. `make` is called right before each request leaves.
+    pub(crate) async fn send(
+        &self,
+        make: impl Fn(Option<&Token>) -> Result<Request<Full<Bytes>>, ComputeError>,
+    ) -> Result<HttpAnswer, ComputeError> {
+        let mut was_refused = false;
+        loop {
+            let token = self.token().await?;
+            let answer = self.http.exchange(make(token.as_deref())?).await;
+            let answer =
+                answer.map_err(|NoAnswer { trouble, reason }| ComputeError::Unavailable {
+                    trouble,
+                    reason: reason.into(),
+                    retry_after: None,
+                })?;
+            let (401, false, Some(token)) = (answer.status, was_refused, &token) else {
+                return Ok(answer);
+            };
+            was_refused = true;
+            self.forget(&token.secret).await;
         }
     }
 
@@ -51,10 +77,23 @@ impl ServiceLogin {
     }
 
     /// The service did not accept this token.
-    pub(crate) async fn forget(&self, refused: &Secret<String>) {
+    async fn forget(&self, refused: &Secret<String>) {
         if let Some(identity) = &self.identity {
             identity.forget(refused).await;
         }
+    }
+}
+
+/// The cause alone: the text of the error speaks of Nova.
+pub(crate) fn no_access(error: ComputeError) -> NoAccess {
+    NoAccess {
+        is_passing: matches!(error, ComputeError::Unavailable { .. }),
+        text: match error {
+            ComputeError::Unavailable { reason, .. } | ComputeError::Refused { reason, .. } => {
+                reason
+            }
+            other => other.to_string().into(),
+        },
     }
 }
 
@@ -65,14 +104,7 @@ impl Service for ServiceLogin {
                 let refused = Secret::new(refused.expose().to_string());
                 self.forget(&refused).await;
             }
-            let token = self.token().await.map_err(|error| NoAccess {
-                is_passing: matches!(error, ComputeError::Unavailable { .. }),
-                text: match error {
-                    ComputeError::Unavailable { reason, .. }
-                    | ComputeError::Refused { reason, .. } => reason,
-                    other => other.to_string().into(),
-                },
-            })?;
+            let token = self.token().await.map_err(no_access)?;
             Ok(Access {
                 url: self.endpoint(token.as_deref()).into(),
                 project: token

@@ -1,40 +1,34 @@
 //! [`NeutronClient`]: machines in the networks of OpenStack's network service.
 //!
-//! Neutron's own records say what was done: ports that baton has made there belong to the node, and have this owner. So any conductor can
-//! go on, and clean up.
+//! Neutron's own records say what was done: ports that baton has made there belong to the node, and those that it has bound have the node
+//! as their host. So any conductor can go on, and clean up.
 
-use crate::http::HttpAnswer;
+mod dhcp;
+
 use crate::login::ServiceLogin;
-use crate::options::{ComputeOptions, OptionsError};
+use crate::rest::{Dialect, Rest, escaped, text};
 use baton_model::machine::AgentFailure;
 use baton_model::port::BoxFuture;
-use baton_model::port::compute::ComputeError;
-use baton_model::port::network::{Card, Connection, Networks, RamdiskNetwork};
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::Request;
+use baton_model::port::network::{Card, Connection, Networks, Vif};
+use baton_model::port::service::Tenant;
 use serde_json::{Value, json};
+
+const NEUTRON: Dialect = Dialect {
+    name: "Neutron",
+    version: "v2.0",
+    microversion: None,
+};
 
 /// The owner of ports for ramdisks, as Ironic calls it (`common/neutron.py`).
 const OWNER: &str = "baremetal:none";
-
-/// Words of Neutron that fit an error.
-const WORDS_MAX: usize = 300;
+/// The owner of the ports in a trunk. Neutron binds and frees them with their parent.
+const SUBPORT: &str = "trunk:subport";
 
 /// See the module.
-pub struct NeutronClient {
-    login: ServiceLogin,
-}
+pub struct NeutronClient(Rest);
 
-fn failure(text: impl Into<Box<str>>, is_final: bool) -> AgentFailure {
-    AgentFailure {
-        text: text.into(),
-        is_final,
-    }
-}
-
-/// What a binding needs to know of the switch.
-fn profile(card: &Card) -> Value {
+/// The attributes that bind `port` to a card of the machine.
+fn binding(wish: &Connection, card: &Card, port: &Value) -> Value {
     let links: Vec<Value> = card.links.iter().map(|link| link.to_map().into()).collect();
     let mut profile = json!({"local_link_information": links});
     if let Some(group) = &card.group {
@@ -43,203 +37,210 @@ fn profile(card: &Card) -> Value {
     if let Some(network) = &card.physical_network {
         profile["physical_network"] = (**network).into();
     }
-    profile
+    let mut all = json!({"binding:vnic_type": "baremetal", "binding:host_id": wish.node.to_string(), "binding:profile": profile});
+    if let Some(address) = &card.address {
+        all["mac_address"] = (**address).into();
+    }
+    with_options(all, dhcp::changes(port, wish.boot.as_ref()))
 }
 
-fn list<'a>(answer: &'a Value, key: &str) -> &'a [Value] {
-    answer[key].as_array().map_or(&[], Vec::as_slice)
+fn with_options(mut attributes: Value, options: Vec<Value>) -> Value {
+    if !options.is_empty() {
+        attributes["extra_dhcp_opts"] = options.into();
+    }
+    attributes
+}
+
+fn has_address(port: &Value, card: &Card) -> bool {
+    let address = card.address.as_deref();
+    address.is_some_and(|address| address.eq_ignore_ascii_case(text(&port["mac_address"])))
+}
+
+fn path_of(port: &Value) -> String {
+    format!("ports/{}", text(&port["id"]))
+}
+
+/// The physical networks that a network has segments in.
+fn physical_networks(network: &Value) -> Vec<Box<str>> {
+    let segments = network["segments"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .chain([network]);
+    let names = segments.filter_map(|segment| segment["provider:physical_network"].as_str());
+    names.map(Into::into).collect()
+}
+
+/// Whether the switch is set for a port.
+fn check_active(port: &Value) -> Result<(), AgentFailure> {
+    let [id, address, status] = ["id", "mac_address", "status"].map(|key| text(&port[key]));
+    if port["binding:vif_type"] == "binding_failed" || status == "ERROR" {
+        Err(AgentFailure::never(format!(
+            "Neutron could not bind its port {id} to {address}; check local_link_connection and physical_network of the node's \
+             port, and the log of Neutron"
+        )))
+    } else if status == "ACTIVE" || port["admin_state_up"] == false {
+        Ok(())
+    } else {
+        Err(AgentFailure::later(format!(
+            "Neutron has not set the switch for {address} yet: its port {id} is {status}"
+        )))
+    }
 }
 
 impl NeutronClient {
     /// A client; it opens no connection yet.
-    ///
-    /// # Errors
-    /// Files that the options name are of no use.
-    pub fn new(options: ComputeOptions) -> Result<Self, OptionsError> {
-        let login = ServiceLogin::new(options)?;
-        Ok(Self { login })
+    #[must_use]
+    pub fn new(login: ServiceLogin) -> Self {
+        Self(Rest::new(NEUTRON, login))
     }
 
-    /// Sends a request; after a 401 once more with a fresh token.
-    async fn exchange(
-        &self,
-        method: &str,
-        path: &str,
-        body: &Value,
-    ) -> Result<HttpAnswer, AgentFailure> {
-        let no_login = |error: ComputeError| {
-            let is_final = !matches!(error, ComputeError::Unavailable { .. });
-            failure(format!("no login at Neutron: {error}"), is_final)
-        };
-        let mut was_refused = false;
-        loop {
-            let token = self.login.token().await.map_err(no_login)?;
-            let base = self.login.endpoint(token.as_deref()).trim_end_matches('/');
-            let base = base.strip_suffix("/v2.0").unwrap_or(base);
-            let mut request = Request::builder()
-                .method(method)
-                .uri(format!("{base}/v2.0/{path}"))
-                .header("accept", "application/json")
-                .header("content-type", "application/json");
-            if let Some(token) = &token {
-                request = request.header("x-auth-token", token.secret.expose());
-            }
-            let bytes = if body.is_null() {
-                Bytes::new()
-            } else {
-                body.to_string().into()
-            };
-            let request = request.body(Full::new(bytes));
-            let request = request.map_err(|error| failure(format!("Neutron: {error}"), true))?;
-            let answer = self.login.http.exchange(request).await;
-            let answer = answer.map_err(|no| failure(format!("Neutron: {}", no.reason), false))?;
-            let (401, false, Some(token)) = (answer.status, was_refused, &token) else {
-                return Ok(answer);
-            };
-            was_refused = true;
-            self.login.forget(&token.secret).await;
-        }
-    }
-
-    /// The answer to a request; `None` if there is nothing of this path.
-    async fn ask(
-        &self,
-        method: &str,
-        path: &str,
-        body: Value,
-    ) -> Result<Option<Value>, AgentFailure> {
-        let answer = self.exchange(method, path, &body).await?;
-        let told: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        match answer.status {
-            200..=299 => Ok(Some(told)),
-            404 => Ok(None),
-            status => {
-                let why = told["NeutronError"]["message"].as_str();
-                let why = why.or_else(|| told["NeutronError"].as_str());
-                let why: String = why.unwrap_or_default().chars().take(WORDS_MAX).collect();
-                // What is in the way may go: another port with the address, a full network.
-                let is_final = (400..500).contains(&status) && !matches!(status, 408 | 409 | 429);
-                let text = format!("Neutron refused {method} {path} with HTTP {status}: {why}");
-                Err(failure(text, is_final))
-            }
-        }
-    }
-
-    /// The id of a network.
-    async fn network(&self, named: &str) -> Result<String, AgentFailure> {
+    /// The network of this id or name.
+    async fn network(&self, named: &str) -> Result<Value, AgentFailure> {
         for key in ["id", "name"] {
-            let query: String = form_urlencoded::Serializer::new(String::new())
-                .append_pair("fields", "id")
-                .append_pair(key, named)
-                .finish();
-            let found = self
-                .ask("GET", &format!("networks?{query}"), Value::Null)
-                .await?;
-            match list(&found.unwrap_or_default(), "networks") {
-                [] => {}
-                [one] => return Ok(one["id"].as_str().unwrap_or_default().to_owned()),
-                several => {
-                    let text = format!(
-                        "Neutron has {} networks of the name {named}; write the id of the one that is meant",
-                        several.len()
-                    );
-                    return Err(failure(text, true));
-                }
+            let path = format!("networks?{key}={}", escaped(named));
+            let mut found = self.0.list(&path, "networks").await?;
+            if found.len() > 1 {
+                return Err(AgentFailure::never(format!(
+                    "Neutron has {} networks of the name {named}; write the id of the one that is meant",
+                    found.len()
+                )));
+            }
+            if let Some(one) = found.pop() {
+                return Ok(one);
             }
         }
-        Err(failure(format!("Neutron has no network {named}"), true))
+        Err(AgentFailure::never(format!(
+            "Neutron has no network {named}"
+        )))
     }
 
-    /// Makes the ports of the ramdisk, and removes those that are not wanted (any more).
-    async fn connect_ramdisk(
-        &self,
-        node: &str,
-        wanted: Option<&RamdiskNetwork>,
-    ) -> Result<(), AgentFailure> {
-        let network = match wanted {
-            Some(wanted) => Some((self.network(&wanted.network).await?, wanted)),
-            None => None,
-        };
-        let path = format!("ports?device_id={node}&device_owner={OWNER}");
-        let found = self
-            .ask("GET", &path, Value::Null)
-            .await?
-            .unwrap_or_default();
+    /// The ports that have the UUID of the node under this key. Neutron may ignore a filter, and they are about to be changed.
+    async fn ports(&self, key: &str, wish: &Connection) -> Result<Vec<Value>, AgentFailure> {
+        let node = wish.node.to_string();
+        let mut all = self.0.list(&format!("ports?{key}={node}"), "ports").await?;
+        all.retain(|port| port[key] == node);
+        Ok(all)
+    }
+
+    async fn port(&self, id: &str) -> Result<Option<Value>, AgentFailure> {
+        self.0.find(&format!("ports/{}", escaped(id)), "port").await
+    }
+
+    async fn change(&self, port: &Value, attributes: Value) -> Result<Value, AgentFailure> {
+        self.0
+            .ask("PUT", &path_of(port), json!({"port": attributes}), "port")
+            .await
+    }
+
+    /// Keeps a port that is bound as it should be. The machine may have to boot from another conductor now, or from its disk.
+    async fn keep(&self, wish: &Connection, port: Value) -> Result<Value, AgentFailure> {
+        let options = dhcp::changes(&port, wish.boot.as_ref());
+        if options.is_empty() {
+            return Ok(port);
+        }
+        self.change(&port, with_options(json!({}), options)).await
+    }
+
+    /// Makes the ports of the ramdisk, and removes those that are not wanted (any more). The ports that there are then.
+    async fn connect_ramdisk(&self, wish: &Connection) -> Result<Vec<Value>, AgentFailure> {
+        let (mut network, mut missing) = (Value::Null, Vec::new());
+        if let Some(wanted) = &wish.ramdisk {
+            network = self.network(&wanted.network).await?;
+            missing.extend(&wanted.cards);
+        }
         let mut there = Vec::new();
-        for port in list(&found, "ports") {
-            let address = port["mac_address"].as_str().unwrap_or_default();
-            let is_wanted = network.as_ref().is_some_and(|(id, wanted)| {
-                let mut cards = wanted.cards.iter();
-                port["network_id"] == **id
-                    && cards.any(|card| card.address.eq_ignore_ascii_case(address))
-            });
-            if is_wanted {
-                there.push(address.to_lowercase());
+        let found = self.ports("device_id", wish).await?;
+        for port in found
+            .into_iter()
+            .filter(|port| port["device_owner"] == OWNER)
+        {
+            let card = missing.iter().position(|card| has_address(&port, card));
+            if let Some(at) = card.filter(|_| port["network_id"] == network["id"]) {
+                missing.remove(at);
+                there.push(self.keep(wish, port).await?);
             } else {
-                let path = format!("ports/{}", port["id"].as_str().unwrap_or_default());
-                self.ask("DELETE", &path, Value::Null).await?;
+                self.0.tell("DELETE", &path_of(&port), Value::Null).await?;
             }
         }
-        let Some((id, wanted)) = network else {
-            return Ok(());
-        };
-        let missing = wanted.cards.iter();
-        let missing = missing.filter(|card| !there.contains(&card.address.to_lowercase()));
         for card in missing {
-            let mut port = json!({
-                "network_id": id, "admin_state_up": true, "device_id": node, "device_owner": OWNER,
-                "mac_address": card.address, "binding:vnic_type": "baremetal", "binding:host_id": node,
-                "binding:profile": profile(card),
-            });
-            if !wanted.security_groups.is_empty() {
+            let mut port = binding(wish, card, &Value::Null);
+            port["network_id"] = network["id"].clone();
+            port["device_id"] = wish.node.to_string().into();
+            port["device_owner"] = OWNER.into();
+            if let Some(wanted) = wish
+                .ramdisk
+                .as_ref()
+                .filter(|wanted| !wanted.security_groups.is_empty())
+            {
                 port["security_groups"] = json!(wanted.security_groups);
             }
-            self.ask("POST", "ports", json!({"port": port})).await?;
+            there.push(
+                self.0
+                    .ask("POST", "ports", json!({"port": port}), "port")
+                    .await?,
+            );
+        }
+        Ok(there)
+    }
+
+    /// Binds a port of the instance to the machine.
+    async fn bind(
+        &self,
+        wish: &Connection,
+        Vif { id, card, .. }: &Vif,
+    ) -> Result<Value, AgentFailure> {
+        let port = self.port(id).await?.ok_or_else(|| {
+            AgentFailure::never(format!(
+                "Neutron has no port {id} any more; detach it with `baremetal node vif detach`, and attach another one"
+            ))
+        })?;
+        let (host, wanted) = (text(&port["binding:host_id"]), binding(wish, card, &port));
+        if wanted["binding:host_id"] == host {
+            if card.address.is_none() || has_address(&port, card) {
+                return self.keep(wish, port).await;
+            }
+            // Neutron changes no address of a port that is bound.
+            self.change(&port, json!({"binding:host_id": ""})).await?;
+        } else if !host.is_empty() && port["status"] == "ACTIVE" {
+            return Err(AgentFailure::never(format!(
+                "port {id} of Neutron is in use on another host"
+            )));
+        }
+        self.change(&port, wanted).await
+    }
+
+    /// Takes the machine out of the network of a port, which stays its user's.
+    async fn free(&self, port: &Value) -> Result<(), AgentFailure> {
+        let unbound = json!({"binding:host_id": "", "binding:profile": {}});
+        // The next user of the machine needs the address.
+        for change in [
+            with_options(unbound, dhcp::changes(port, None)),
+            json!({"mac_address": null}),
+        ] {
+            self.0
+                .tell("PUT", &path_of(port), json!({"port": change}))
+                .await?;
         }
         Ok(())
     }
 
-    /// Binds a port of the instance to the machine, or frees it.
-    async fn bind(
-        &self,
-        node: &str,
-        vif: &str,
-        card: &Card,
-        has_instance: bool,
-    ) -> Result<(), AgentFailure> {
-        let path = format!("ports/{vif}");
-        let Some(found) = self.ask("GET", &path, Value::Null).await? else {
-            return if has_instance {
-                let text = format!(
-                    "Neutron has no port {vif} any more; detach it with `baremetal node vif detach`, and attach another one"
-                );
-                Err(failure(text, true))
-            } else {
-                Ok(())
-            };
-        };
-        let port = &found["port"];
-        let address = port["mac_address"].as_str().unwrap_or_default();
-        let is_bound = port["binding:host_id"] == *node;
-        let has_address = card.address.eq_ignore_ascii_case(address);
-        let change = async |attributes: Value| {
-            let asked = self.ask("PUT", &path, json!({"port": attributes}));
-            asked.await.map(drop)
-        };
-        if is_bound && !(has_instance && has_address) {
-            // Neutron changes no address of a port that is bound.
-            change(json!({"binding:host_id": "", "binding:profile": {}})).await?;
+    /// Frees the ports of instances that are not wanted.
+    async fn leave(&self, wish: &Connection) -> Result<(), AgentFailure> {
+        for vif in wish.vifs.iter().filter(|vif| !vif.is_wanted) {
+            if let Some(port) = self.port(&vif.id).await?
+                && (port["binding:host_id"] == wish.node.to_string()
+                    || has_address(&port, &vif.card))
+            {
+                self.free(&port).await?;
+            }
         }
-        if has_instance && !(is_bound && has_address) {
-            let binding = json!({
-                "mac_address": card.address, "binding:vnic_type": "baremetal", "binding:host_id": node,
-                "binding:profile": profile(card),
-            });
-            return change(binding).await;
-        }
-        if !has_instance && has_address {
-            // The next user of the machine needs the address.
-            return change(json!({"mac_address": null})).await;
+        if wish.leaves_all {
+            for port in self.ports("binding:host_id", wish).await? {
+                if ![OWNER, SUBPORT].contains(&text(&port["device_owner"])) {
+                    self.free(&port).await?;
+                }
+            }
         }
         Ok(())
     }
@@ -248,18 +249,46 @@ impl NeutronClient {
 impl Networks for NeutronClient {
     fn connect(&self, wish: Connection) -> BoxFuture<'_, Result<(), AgentFailure>> {
         Box::pin(async move {
-            let node = wish.node.to_string();
             // One address cannot be twice in a network, so what goes goes first.
-            if wish.ramdisk.is_none() {
-                self.connect_ramdisk(&node, None).await?;
+            self.leave(&wish).await?;
+            let mut ports = self.connect_ramdisk(&wish).await?;
+            // A ramdisk needs one card only; the others may be in physical networks that do not have its network.
+            let may_work = |port: &Value| !check_active(port).is_err_and(|error| error.is_final);
+            if ports.iter().any(may_work) {
+                ports.retain(may_work);
             }
-            for (vif, card) in &wish.vifs {
-                self.bind(&node, vif, card, wish.has_instance).await?;
+            for vif in wish.vifs.iter().filter(|vif| vif.is_wanted) {
+                ports.push(self.bind(&wish, vif).await?);
             }
-            if wish.ramdisk.is_some() {
-                self.connect_ramdisk(&node, wish.ramdisk.as_ref()).await?;
+            ports
+                .iter()
+                .filter(|_| wish.awaits_switch)
+                .try_for_each(check_active)
+        })
+    }
+
+    fn find_vif(
+        &self,
+        vif: Box<str>,
+        tenant: Tenant,
+    ) -> BoxFuture<'_, Result<Vec<Box<str>>, AgentFailure>> {
+        Box::pin(async move {
+            let is_own = |port: &Value| {
+                tenant.may_use(port["project_id"].as_str())
+                    || tenant.is_instance(port["device_id"].as_str())
+            };
+            let port = self.port(&vif).await?.filter(is_own);
+            let port = port.ok_or_else(|| {
+                AgentFailure::never(format!("Neutron has no port {vif} that this node may use"))
+            })?;
+            if port["device_owner"] == SUBPORT {
+                return Err(AgentFailure::never(format!(
+                    "port {vif} is a subport of a trunk; attach the parent port of the trunk"
+                )));
             }
-            Ok(())
+            Ok(physical_networks(
+                &self.network(text(&port["network_id"])).await?,
+            ))
         })
     }
 }

@@ -5,10 +5,10 @@ use crate::option::raw::Raw;
 use crate::option::spec::{Section, Spec};
 use crate::problem::Place;
 use crate::sections::{
-    AdminSection, AgentSection, ApiSection, AuthStrategy, AutoDiscoverySection, ClusterSection,
-    ConductorSection, DefaultSection, DeploySection, FakeSection, GlanceSection, IpmiSection,
-    KeystoneSection, LogSection, NeutronSection, NotifierSection, NovaSection, PolicySection,
-    PxeSection, RedfishSection, SyncPoolSection,
+    AdminSection, AgentSection, ApiSection, AuthStrategy, AutoDiscoverySection, CinderSection,
+    ClusterSection, ConductorSection, DefaultSection, DeploySection, FakeSection, GlanceSection,
+    IpmiSection, KeystoneSection, LogSection, NeutronSection, NotifierSection, NovaSection,
+    PolicySection, PxeSection, RedfishSection, SyncPoolSection,
 };
 use std::collections::BTreeMap;
 
@@ -76,6 +76,8 @@ sections! {
     glance: GlanceSection;
     /// `[neutron]`
     neutron: NeutronSection;
+    /// `[cinder]`
+    cinder: CinderSection;
     /// `[keystone_authtoken]`
     keystone_authtoken: KeystoneSection;
     /// `[oslo_policy]`

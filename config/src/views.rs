@@ -4,7 +4,7 @@
 
 use crate::config::Config;
 use crate::option::raw::Raw;
-use crate::sections::{CleaningStepSource, GlanceSection, Login, NeutronSection};
+use crate::sections::{CinderSection, CleaningStepSource, GlanceSection, Login, NeutronSection};
 use baton_model::hardware::{Enabled, Provided, Slot};
 use baton_model::node::core::{BootTries, Knobs, Limits, RandomDelay, WaitLimits};
 use baton_model::node::steps::CleaningRunbooks;
@@ -108,6 +108,7 @@ impl Config {
             ramdisk: self.conductor.deploy_ramdisk.is_some(),
             images: self.image_login().is_some(),
             networks: self.network_login().is_some() && self.deploy.listen.is_some(),
+            volumes: self.volume_login().is_some() && self.deploy.listen.is_some(),
         }
     }
 
@@ -134,6 +135,12 @@ impl Config {
         is_wanted
             .then(|| self.login_or_novas(own, &default))
             .flatten()
+    }
+
+    /// The login for the block storage service, found like that for images.
+    #[must_use]
+    pub fn volume_login(&self) -> Option<Login> {
+        self.login_or_novas(self.cinder.login(), &CinderSection::default().login())
     }
 
     fn login_or_novas(&self, own: Login, default: &Login) -> Option<Login> {

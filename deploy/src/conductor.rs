@@ -6,6 +6,7 @@ mod document;
 mod networks;
 mod records;
 mod steps;
+mod volumes;
 
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};
 use crate::boot::{BootFile, Boots, LoaderPaths, Loaders};
@@ -15,7 +16,6 @@ use crate::serve::{Fetch, Files, Item, Served};
 use crate::store::{Store, StoreOptions};
 use crate::web::{Reach, Web, WebOptions};
 use baton_config::Config;
-use baton_config::sections::NeutronSection;
 use baton_model::env::Env;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::machine::{AgentCall, AgentFailure, Answer};
@@ -25,10 +25,12 @@ use baton_model::port::BoxFuture;
 use baton_model::port::agent::Agents;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
-use baton_model::port::service::Service;
+use baton_model::port::service::{Service, Tenant};
+use baton_model::port::volume::Volumes;
 use baton_model::secret::Secret;
 use baton_model::state::StateView;
 use hyper::{Request, Response};
+use networks::Neutron;
 use records::{Options, Records};
 use rustls::ClientConfig;
 use serde_json::Value;
@@ -49,20 +51,29 @@ const REPORTS_MAX: usize = 10_000;
 #[derive(Clone)]
 pub struct Deployments(Arc<Inner>);
 
+/// The services of OpenStack that baton has a login at.
+pub struct Services {
+    /// The image service, and how to trust it.
+    pub glance: Option<(Arc<dyn Service>, ClientConfig)>,
+    /// The network service.
+    pub neutron: Option<Arc<dyn Networks>>,
+    /// The block storage service.
+    pub cinder: Option<Arc<dyn Volumes>>,
+}
+
 struct Inner {
     records: Arc<Records>,
     client: AgentClient,
     images: Images,
     files: Files,
     logs: Logs,
-    networks: Option<(Arc<dyn Networks>, NeutronSection)>,
+    neutron: Option<Neutron>,
     runtime: Handle,
 }
 
 impl Deployments {
     /// Opens the image store and reads the boot loaders; `None` if machines cannot reach this conductor. What machines fetch is
-    /// told to the owners of their nodes through `nodes`. `glance` is the login at the image service, and how to trust it; `networks`
-    /// connects machines.
+    /// told to the owners of their nodes through `nodes`.
     ///
     /// # Errors
     /// What an operator has to change.
@@ -71,8 +82,7 @@ impl Deployments {
         env: &Env,
         state: StateView,
         nodes: Arc<dyn NodeGateway>,
-        glance: Option<(Arc<dyn Service>, ClientConfig)>,
-        networks: Option<Arc<dyn Networks>>,
+        services: Services,
         runtime: Handle,
     ) -> Result<Option<Self>, String> {
         let (Some(listen), Some(files_url)) = (config.deploy.listen, config.files_url()) else {
@@ -114,7 +124,7 @@ impl Deployments {
             ..WebOptions::default()
         };
         let web = Web::new(options.clone());
-        let glance = glance.map(|(service, tls)| {
+        let glance = services.glance.map(|(service, tls)| {
             let reach = Reach {
                 // It is the operator who names it.
                 loopback: true,
@@ -142,6 +152,7 @@ impl Deployments {
         };
         let records = Arc::new(Records {
             state,
+            cinder: services.cinder,
             options: Options {
                 files_url,
                 append: config.pxe.kernel_append_params.as_str().into(),
@@ -167,7 +178,9 @@ impl Deployments {
                 config.agent.deploy_logs_local_path.clone(),
                 env.clock.clone(),
             ),
-            networks: networks.map(|networks| (networks, config.neutron.clone())),
+            neutron: services
+                .neutron
+                .map(|service| Neutron::new(service, config)),
             runtime,
         }))))
     }
@@ -261,8 +274,23 @@ impl Inner {
             } => self.step(node, flow, number, step, version).await,
             AgentCall::FinishDisk => self.finish_disk(node).await,
             AgentCall::Connect(network) => {
-                self.connect(node, network).await?;
+                let state = &self.records.state;
+                if let (Some(neutron), "flat" | "neutron") =
+                    (&self.neutron, &*node.interfaces.network)
+                {
+                    neutron.connect(state, node, network).await?;
+                }
+                if let Some(cinder) = self.records.cinder(node) {
+                    volumes::connect(cinder, state, node, network).await?;
+                }
                 Ok(Answer::Done)
+            }
+            AgentCall::FindVif(vif) => {
+                let neutron = self.neutron.as_ref();
+                let neutron =
+                    neutron.ok_or_else(|| never("the conductor of this node has no [neutron]"))?;
+                let found = neutron.service.find_vif(vif, Tenant::of(node)).await;
+                found.map(Answer::PhysicalNetworks)
             }
         }
     }

@@ -322,6 +322,9 @@ impl Entry<'_> {
         self.put_ports(record.id, &ports);
         if forgets_instance && self.state.level() >= 2 {
             self.forget_vifs(record.id);
+            if record.interfaces.has_volumes() {
+                self.forget_volumes(record.id);
+            }
         }
         let host = self.state.host_of(act.fence.session.conductor);
         self.write_history(&record, &host, summary.as_deref());

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::process::Command;
 
 /// The node of this driver, with the image of `baton dev`.
-fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
+pub(crate) fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
     let nodes = dev.nodes(1);
     let node = nodes.values().find(|node| node["driver"] == driver);
     let name = node.expect("one is enrolled")["name"]
@@ -19,7 +19,7 @@ fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
 }
 
 /// Waits for a state in which nothing goes on any more.
-fn reaches(dev: &Dev, conductor: u8, name: &str, state: &str) -> Value {
+pub(crate) fn reaches(dev: &Dev, conductor: u8, name: &str, state: &str) -> Value {
     let node = eventually(&format!("{name} to be {state}"), || {
         let node = dev.nodes(conductor).remove(name)?;
         let now = node["provision_state"].as_str()?;

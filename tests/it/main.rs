@@ -18,6 +18,7 @@ mod identity;
 mod keystone;
 mod live;
 mod locks;
+mod neutron;
 mod nova;
 mod operators;
 mod oracle;

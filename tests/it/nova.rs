@@ -1,6 +1,6 @@
-//! The real Nova, Glance, Neutron, Placement and Keystone, which know nothing of baton.
+//! The real Nova, Glance, Neutron, Cinder, Placement and Keystone, which know nothing of baton.
 
-use crate::support::{Dev, eventually, get};
+use crate::support::Dev;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -26,30 +26,13 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
     assert!(keystone.starts_with("http"), "the services did not start");
 
     // `baton dev` has enrolled the machine without a login, and with a simulated Nova.
-    for conductor in dev.conductors().collect::<Vec<_>>() {
-        let command = dev.terminate(conductor);
-        let file = data
-            .path()
-            .join(format!("baton/conductor-{conductor}/baton.toml"));
-        let text = std::fs::read_to_string(&file).expect("its configuration");
-        let (own, _) = text.split_once("[nova]").expect("the last section");
-        let own = own.replacen(
-            "[DEFAULT]\n",
-            "[DEFAULT]\nauth_strategy = \"keystone\"\nenabled_network_interfaces = [\"flat\", \"noop\", \"neutron\"]\n",
-            1,
-        );
-        let login = format!(
-            "[neutron]\nprovisioning_network = \"racks\"\n[keystone_authtoken]\nauth_url = \"{keystone}\"\n[nova]\nauth_type = \"password\"\nauth_url = \"{keystone}\"\n\
-             username = \"baton\"\npassword = \"s3cret\"\nproject_name = \"service\"\nregion_name = \"one\"\n\
-             user_domain_name = \"Default\"\nproject_domain_name = \"Default\"\n"
-        );
-        std::fs::write(&file, own + &login).expect("it can be changed");
-        dev.restart(&command);
-        let admin = dev.admin(conductor);
-        eventually("a leader", || {
-            get(admin, "/admin/v1/cluster")?["leader"].as_u64()
-        });
-    }
+    let sections = format!(
+        "[neutron]\nprovisioning_network = \"deploy\"\n[keystone_authtoken]\nauth_url = \"{keystone}\"\n\
+         [nova]\nauth_type = \"password\"\nauth_url = \"{keystone}\"\n\
+         username = \"baton\"\npassword = \"s3cret\"\nproject_name = \"service\"\nregion_name = \"one\"\n\
+         user_domain_name = \"Default\"\nproject_domain_name = \"Default\"\n"
+    );
+    dev.join_cloud("auth_strategy = \"keystone\"", &sections);
     let mut input = cloud.stdin.take().expect("piped");
     writeln!(input).expect("it reads");
     assert!(cloud.wait().expect("it ends").success());

@@ -1,5 +1,6 @@
 //! The real ironic-python-agent in a virtual machine cleans it, writes an operating system to its disk, and that system answers:
-//! with a BIOS and virtual media, and with UEFI and iPXE, by the dnsmasq configuration in `docs/deployment.md`.
+//! with a BIOS and virtual media, and with UEFI and iPXE, by the dnsmasq configuration in `docs/deployment.md`. The same system also boots
+//! from a volume of a real iSCSI target.
 //!
 //! `tests/machine/build` makes the parts from packages. The virtual machine is the chassis of a simulated Redfish BMC.
 
@@ -11,7 +12,7 @@
 )]
 
 use crate::rack::Place;
-use crate::support::{BATON, exchange, get, without_rights};
+use crate::support::{BATON, eventually, exchange, get, without_rights};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -102,7 +103,7 @@ impl Lab {
             }
         };
         let config = format!(
-            "[DEFAULT]\nhost = \"one\"\n\
+            "[DEFAULT]\nhost = \"one\"\nenabled_storage_interfaces = [\"noop\", \"external\"]\n\
              [conductor]\nfile_url_allowed_paths = [\"{}\"]\n\
              [cluster]\nconductor_id = 1\ndata_dir = \"{path}/data\"\nlisten = \"127.0.0.1:{}\"\npeers = [\"1@127.0.0.1:{}\"]\n\
              [api]\nport = {port}\n\
@@ -244,9 +245,9 @@ fn a_real_agent_cleans_and_deploys_a_uefi_machine_over_ipxe() {
     clean_and_deploy(Boots::Network);
 }
 
-fn clean_and_deploy(boots: Boots) {
-    let Some(lab) = Lab::start(boots) else { return };
-    let (interface, firmware) = match boots {
+/// Makes the node of the machine, up to `manageable`; its UUID.
+fn enroll(lab: &Lab) -> Value {
+    let (interface, firmware) = match lab.boots {
         Boots::Media => ("redfish-virtual-media", "bios"),
         Boots::Network => ("ipxe", "uefi"),
     };
@@ -272,6 +273,12 @@ fn clean_and_deploy(boots: Boots) {
     lab.until("the boot mode to be known", || {
         get(lab.port, "/v1/nodes/vm").filter(|node| node["boot_mode"] == firmware)
     });
+    node["uuid"].clone()
+}
+
+fn clean_and_deploy(boots: Boots) {
+    let Some(lab) = Lab::start(boots) else { return };
+    enroll(&lab);
     lab.does(&json!({"target": "provide"}), "available");
     let drive = json!({"user_data": "hello from the config drive"});
     lab.does(&json!({"target": "active", "configdrive": drive}), "active");
@@ -279,4 +286,86 @@ fn clean_and_deploy(boots: Boots) {
     assert_eq!(page, "the instance is up\n");
     let drive = lab.page("/user_data").expect("it shows its config drive");
     assert!(drive.contains("hello from the config drive"), "{drive}");
+}
+
+/// `tgtd`, which ignores SIGTERM.
+struct Target(Child);
+
+impl Drop for Target {
+    fn drop(&mut self) {
+        drop(self.0.kill());
+        drop(self.0.wait());
+    }
+}
+
+#[test]
+fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
+    const PASSWORD: &str = "a ${b} || c #dddd";
+    const INITIATOR: &str = "iqn.2026-12.org.example:vm";
+    const VOLUME: &str = "iqn.2026-12.org.example:volume";
+    let Some(lab) = Lab::start(Boots::Network) else {
+        return;
+    };
+    let uuid = enroll(&lab);
+    let (socket, disk) = (lab.dir.path().join("tgtd"), lab.dir.path().join("volume"));
+    std::fs::copy(lab.tools.join("disk.raw"), &disk).unwrap();
+    let portal = format!("{NETWORK}.1:{}", lab.port + 7);
+    let mut tgtd = Command::new("tgtd");
+    tgtd.env("TGT_IPC_SOCKET", &socket).args([
+        "--foreground",
+        "--iscsi",
+        &format!("portal={portal}"),
+    ]);
+    let _target = Target(tgtd.spawn().expect("run `scripts/setup nightly`"));
+    for line in [
+        format!("target --op new --tid 1 --targetname {VOLUME}"),
+        format!(
+            "logicalunit --op new --tid 1 --lun 26 --backing-store {}",
+            disk.display()
+        ),
+        format!("account --op new --user vm --password '{PASSWORD}'"),
+        "account --op bind --tid 1 --user vm".to_owned(),
+        format!("target --op bind --tid 1 --initiator-name {INITIATOR}"),
+    ] {
+        let line = format!(
+            "TGT_IPC_SOCKET={} tgtadm --lld iscsi --mode {line}",
+            socket.display()
+        );
+        eventually(&line, || shell(&line).then_some(()));
+    }
+
+    let ask = |method: &str, path: &str, body: Value| {
+        exchange(lab.port, method, path, &body.to_string()).expect(path)
+    };
+    let lacks = |word: &str| {
+        let told = get(lab.port, "/v1/nodes/vm/validate").unwrap()["deploy"].to_string();
+        assert!(told.contains(word), "{told}");
+    };
+    let patch = json!([
+        {"op": "remove", "path": "/instance_info/image_source"},
+        {"op": "add", "path": "/storage_interface", "value": "external"},
+        {"op": "add", "path": "/automated_clean", "value": false},
+    ]);
+    ask("PATCH", "/v1/nodes/vm", patch);
+    lacks("a volume target with boot_index 0");
+    let target = json!({
+        "node_uuid": uuid, "volume_type": "iscsi", "volume_id": "root", "boot_index": 0,
+        "properties": {"target_portal": portal, "target_iqn": VOLUME, "target_lun": 26, "auth_username": "vm", "auth_password": PASSWORD},
+    });
+    ask("POST", "/v1/volume/targets", target);
+    lacks("a volume connector of the type iqn");
+    ask(
+        "POST",
+        "/v1/volume/connectors",
+        json!({"node_uuid": uuid, "type": "iqn", "connector_id": INITIATOR}),
+    );
+    lab.does(&json!({"target": "provide"}), "available");
+    lab.does(&json!({"target": "active"}), "active");
+    let page = lab.until("the instance to answer", || lab.page("/"));
+    assert_eq!(page, "the instance is up\n");
+    lab.does(&json!({"target": "deleted"}), "available");
+    assert_eq!(
+        get(lab.port, "/v1/volume/targets").unwrap()["targets"],
+        json!([])
+    );
 }

@@ -227,6 +227,28 @@ impl Dev {
         ));
     }
 
+    /// Restarts each conductor with the network interface `neutron`, further options in `[DEFAULT]`, and `sections` in place of the
+    /// simulated Nova.
+    pub(crate) fn join_cloud(&mut self, options: &str, sections: &str) {
+        for conductor in self.conductors().collect::<Vec<_>>() {
+            let command = self.terminate(conductor);
+            let text = std::fs::read_to_string(self.config(conductor)).unwrap();
+            let (own, _) = text.split_once("[nova]").expect("the last section");
+            let interfaces = r#"enabled_network_interfaces = ["flat", "noop", "neutron"]"#;
+            let own = own.replacen(
+                "[DEFAULT]\n",
+                &format!("[DEFAULT]\n{interfaces}\n{options}\n"),
+                1,
+            );
+            std::fs::write(self.config(conductor), own + sections).unwrap();
+            self.restart(&command);
+            let admin = self.admin(conductor);
+            eventually("a leader", || {
+                get(admin, "/admin/v1/cluster")?["leader"].as_u64()
+            });
+        }
+    }
+
     fn config(&self, conductor: u8) -> PathBuf {
         self.data.join(format!("conductor-{conductor}/baton.toml"))
     }

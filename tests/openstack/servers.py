@@ -5,23 +5,26 @@ usage: servers.py DIRECTORY CONDUCTOR_URL
 Prints the address of Keystone, and goes on when a line comes in: the conductors then ask this Keystone about tokens.
 """
 
-import functools
 import pathlib
+import re
+import subprocess
 import sys
 import time
+import urllib.request
 from collections.abc import Callable
 from typing import Any
 
 from services import COMPARES_EVERY, Stack
 
 LIMIT = 300
+VLANS = {"deploy": 100, "home": 200, "tagged": 300}
 
 
-def eventually(what: str, probe: Callable[[], Any]) -> Any:
+def eventually(what: str, probe: Callable[[], Any], every: float = 1) -> Any:
     end = time.monotonic() + LIMIT
     while not (found := probe()):
         assert time.monotonic() < end, f"never saw {what}"
-        time.sleep(1)
+        time.sleep(every)
     return found
 
 
@@ -33,6 +36,199 @@ def disk() -> bytes:
     return bytes(image)
 
 
+class Cloud:
+    """An image, a flavor, networks, and the only machine, which all servers use in turn."""
+
+    def __init__(self, stack: Stack) -> None:
+        self.stack, self.api = stack, stack.connect()
+        self.nova, self.neutron = self.api.compute, self.api.network
+        self.machines = stack.connect("baton", "service").baremetal
+        self.node = next(self.machines.nodes()).id
+        self.card = next(self.machines.ports(node=self.node))
+
+    def furnish(self) -> None:
+        options = {"disk_format": "raw", "container_format": "bare", "validate_checksum": False}
+        self.api.image.create_image(name="disk", data=disk(), **options)
+        flavor = self.nova.create_flavor(name="machine", ram=512, vcpus=1, disk=1)
+        resources = {"CUSTOM_BAREMETAL": "1", "VCPU": "0", "MEMORY_MB": "0", "DISK_GB": "0"}
+        self.nova.create_flavor_extra_specs(flavor, {f"resources:{name}": count for name, count in resources.items()})
+        for name, vlan in (*VLANS.items(), ("racks", None)):
+            kind = {"provider_network_type": "vlan", "provider_segmentation_id": vlan}
+            kind = kind if vlan else {"provider_network_type": "flat"}
+            network = self.neutron.create_network(name=name, provider_physical_network="racks", **kind)
+            self.neutron.create_subnet(network_id=network.id, ip_version=4, cidr="192.0.2.0/24")
+        link = {"switch_id": "02:00:00:00:00:aa", "switch_info": "leaf", "port_id": "eth7"}
+        self.machines.set_node_maintenance(self.node)
+        self.machines.update_port(self.card, local_link_connection=link, physical_network="racks")
+        self.machines.unset_node_maintenance(self.node)
+        self.machines.update_node(self.node, boot_interface="ipxe", storage_interface="cinder")
+        self.machines.create_volume_connector(node_id=self.node, type="iqn", connector_id="iqn.2026-12.org.example:one")
+        eventually("a free machine", self.candidates)
+        self.stack.map_host()
+
+    def candidates(self) -> Any:
+        free = "/allocation_candidates?resources=CUSTOM_BAREMETAL:1&limit=1"
+        answer = self.api.placement.get(free, microversion="1.20")
+        return answer.ok and answer.json()["allocation_requests"]
+
+    def machine(self) -> Any:
+        return self.machines.get_node(self.node)
+
+    def reaches(self, server: Any, state: str, every: float = 1) -> Any:
+        def probe() -> Any:
+            now = self.nova.get_server(server.id)
+            assert now.status != "ERROR", now.fault
+            return now if now.status == state and now.task_state is None else None
+
+        return eventually(f"{server.name} to be {state}", probe, every)
+
+    def create(self, name: str, interface: str, *options: str) -> Any:
+        self.machines.update_node(self.node, network_interface=interface)
+        eventually("a free machine", self.candidates)
+        self.stack.openstack("server", "create", "--flavor=machine", *options, name)
+        return self.nova.find_server(name)
+
+    def port(self, server: Any) -> Any:
+        """Neutron knows where the server is, and has no port of the ramdisk any more."""
+        [port] = self.neutron.ports(mac_address=self.card.address)
+        assert (port.device_id, port.binding_host_id, port.status) == (server.id, self.node, "ACTIVE"), port
+        return port
+
+    def delete(self, server: Any) -> None:
+        self.nova.delete_server(server)
+        self.nova.wait_for_delete(server, wait=LIMIT)
+        eventually("a free machine", lambda: self.machine().provision_state == "available")
+        eventually("its instance to be gone", lambda: not self.machine().instance_id)
+        assert not list(self.neutron.ports(mac_address=self.card.address))
+
+
+def life(cloud: Cloud, server: Any, is_in_place: Callable[[], None]) -> None:
+    """Stop, start, rebuild and rescue."""
+    nova = cloud.nova
+    assert cloud.reaches(server, "ACTIVE").hypervisor_hostname == cloud.node
+    is_in_place()
+    nova.stop_server(server)
+    cloud.reaches(server, "SHUTOFF")
+    assert cloud.machine().power_state == "power off"
+    nova.start_server(server)
+    cloud.reaches(server, "ACTIVE")
+    rebuild = {"rebuild": {"imageRef": cloud.api.image.find_image("disk").id}}
+    # From 2.93 on, Nova takes each rebuild for one of a boot volume.
+    answer = nova.post(f"/servers/{server.id}/action", json=rebuild, microversion="2.92")
+    assert answer.ok, answer.text
+    cloud.reaches(server, "ACTIVE")
+    is_in_place()
+    nova.rescue_server(server, admin_pass="s3cret")
+    cloud.reaches(server, "RESCUE")
+    is_in_place()
+    nova.unrescue_server(server)
+    cloud.reaches(server, "ACTIVE")
+    is_in_place()
+
+
+def in_the_network_of_its_tenant(cloud: Cloud) -> None:
+    server = cloud.create("tenant", "neutron", "--image=disk", "--network=home", "--use-config-drive")
+
+    def is_in_place() -> None:
+        cloud.port(server)
+        last = cloud.stack.switch_commands()[-3:]
+        assert last == ["plug port eth7 to network 100", "delete port eth7", "plug port eth7 to network 200"], last
+
+    life(cloud, server, is_in_place)
+    told = "Neutron reports its port"
+    history = cloud.machines.get(f"/nodes/{cloud.node}/history?detail=true", microversion="1.78").text
+    assert told in history, history
+    cloud.delete(server)
+    assert cloud.stack.switch_commands()[-1] == "delete port eth7"
+
+
+def in_a_flat_network_and_switched_beside_nova(cloud: Cloud) -> None:
+    server = cloud.create("flat", "flat", "--image=disk", "--network=racks", "--use-config-drive")
+
+    def is_in_place() -> None:
+        assert cloud.port(server).extra_dhcp_opts == []
+
+    life(cloud, server, is_in_place)
+    # Somebody switches the machine off beside Nova, which hears of it.
+    cloud.machines.set_node_power_state(cloud.node, "power off")
+    eventually("the machine to be off", lambda: cloud.machine().power_state == "power off", 0.05)
+    since = time.monotonic()
+    cloud.reaches(server, "SHUTOFF", 0.1)
+    took = time.monotonic() - since
+    print(f"Nova followed the power state after {took:.2f} s", file=sys.stderr)
+    assert took < 2
+    # Nova compares with what it read up to a period ago, and is in order again after the next comparison.
+    time.sleep(2.5 * COMPARES_EVERY)
+    cloud.reaches(server, "SHUTOFF")
+    # And on again while Nova's API is down. If Nova found that out by itself, it would switch the machine off.
+    cloud.stack.end("nova")
+    cloud.machines.set_node_power_state(cloud.node, "power on", wait=True)
+    time.sleep(2.5 * COMPARES_EVERY)
+    cloud.stack.start_nova_api()
+    cloud.reaches(server, "ACTIVE")
+    time.sleep(1.5 * COMPARES_EVERY)
+    cloud.reaches(server, "ACTIVE")
+    assert cloud.machine().power_state == "power on"
+    cloud.delete(server)
+
+
+def on_a_trunk(cloud: Cloud) -> None:
+    neutron = cloud.neutron
+    parent, child = (neutron.create_port(network_id=neutron.find_network(name).id) for name in ("home", "tagged"))
+    tagged = {"port_id": child.id, "segmentation_type": "vlan", "segmentation_id": VLANS["tagged"]}
+    neutron.create_trunk(port_id=parent.id, sub_ports=[tagged])
+    server = cloud.reaches(cloud.create("trunk", "neutron", "--image=disk", f"--port={parent.id}"), "ACTIVE")
+    cloud.port(server)
+    assert cloud.stack.switch_commands()[-1] == "add network 300 to trunk eth7"
+    cloud.delete(server)
+    assert cloud.stack.switch_commands()[-1] == "remove network 300 from trunk eth7"
+
+
+def logs_in(script: str) -> bool:
+    """Whether a real initiator reaches the volume by what iPXE is told."""
+    told = {
+        key: bytes.fromhex(value.replace(":", "")).decode() for key, value in re.findall(r"set (\S+):hex (\S+)", script)
+    }
+    [(host, port, lun, name)] = re.findall(r"iscsi:([^:]+)::(\d+):(\w+):(\S+)", script)
+    url = f"iscsi://{told['username']}%{told['password']}@{host}:{port}/{name}/{int(lun, 16)}"
+    done = subprocess.run(["iscsi-inq", "-i", told["initiator-iqn"], url], check=False, capture_output=True)
+    return done.returncode == 0
+
+
+def from_a_volume(cloud: Cloud) -> None:
+    cinder, machines = cloud.api.block_storage, cloud.machines
+    volume = cinder.wait_for_status(cinder.create_volume(size=1), "available", wait=LIMIT)
+    cinder.set_volume_bootable_status(volume, True)
+    server = cloud.reaches(cloud.create("volume", "neutron", f"--volume={volume.id}", "--network=home"), "ACTIVE")
+    [first] = (one["opt_value"] for one in cloud.port(server).extra_dhcp_opts if one["opt_name"] == "tag:ipxe,67")
+
+    def is_usable_until(end: Callable[[], object]) -> None:
+        with urllib.request.urlopen(first.replace("boot.ipxe", f"machine.ipxe?mac={cloud.card.address}")) as answer:
+            script = answer.read().decode()
+        assert logs_in(script) and len(cinder.get_volume(volume).attachments) == 1
+        end()
+        cinder.wait_for_status(cinder.get_volume(volume), "available", wait=LIMIT)
+        assert not logs_in(script) and not list(machines.volume_targets(node=cloud.node))
+
+    is_usable_until(lambda: cloud.delete(server))
+    # Without Nova, baton attaches the volume itself, but not one of another project.
+    machines.create_volume_target(node_id=cloud.node, volume_type="iscsi", boot_index=0, volume_id=volume.id)
+    machines.update_node(cloud.node, owner="another")
+    machines.set_node_provision_state(cloud.node, "active")
+    error = eventually("a refusal", lambda: cloud.machine().last_error)
+    assert f"no volume {volume.id} that this node may use" in error, error
+    machines.patch_node(cloud.node, [{"op": "remove", "path": "/owner"}])
+    for verb in ("active", "rebuild"):
+        machines.set_node_provision_state(cloud.node, verb, wait=True, timeout=LIMIT)
+    is_usable_until(lambda: machines.set_node_provision_state(cloud.node, "deleted", wait=True, timeout=LIMIT))
+
+
+def deleted_while_it_is_deployed(cloud: Cloud) -> None:
+    server = cloud.create("hasty", "neutron", "--image=disk", "--network=home")
+    eventually("its deployment", lambda: cloud.machine().provision_state != "available")
+    cloud.delete(server)
+
+
 def main() -> None:
     stack = Stack(pathlib.Path(sys.argv[1]))
     try:
@@ -40,100 +236,16 @@ def main() -> None:
         print(stack.keystone, flush=True)
         sys.stdin.readline()
         stack.start_nova()
-        use(stack)
+        cloud = Cloud(stack)
+        cloud.furnish()
+        in_the_network_of_its_tenant(cloud)
+        in_a_flat_network_and_switched_beside_nova(cloud)
+        on_a_trunk(cloud)
+        from_a_volume(cloud)
+        deleted_while_it_is_deployed(cloud)
     finally:
         stack.stop()
 
 
-def use(stack: Stack) -> None:
-    cloud = stack.connect()
-    nova = cloud.compute
-    machines = stack.connect("baton", "service").baremetal
-    options = {"disk_format": "raw", "container_format": "bare", "validate_checksum": False}
-    image = cloud.image.create_image(name="disk", data=disk(), **options)
-    flavor = nova.create_flavor(name="machine", ram=512, vcpus=1, disk=1)
-    resources = {"CUSTOM_BAREMETAL": "1", "VCPU": "0", "MEMORY_MB": "0", "DISK_GB": "0"}
-    nova.create_flavor_extra_specs(flavor, {f"resources:{name}": count for name, count in resources.items()})
-    flat = {"provider_network_type": "flat", "provider_physical_network": "racks"}
-    network = cloud.network.create_network(name="racks", **flat)
-    cloud.network.create_subnet(network_id=network.id, ip_version=4, cidr="192.0.2.0/24")
-    free = "/allocation_candidates?resources=CUSTOM_BAREMETAL:1&limit=1"
-
-    def candidates() -> Any:
-        answer = cloud.placement.get(free, microversion="1.20")
-        return answer.ok and answer.json()["allocation_requests"]
-
-    def reaches(server: Any, *states: str) -> Any:
-        def probe() -> Any:
-            now = nova.get_server(server.id)
-            assert now.status != "ERROR" or "ERROR" in states, now.fault
-            return now if now.status in states and now.task_state is None else None
-
-        return eventually(f"{server.name} to be {states}", probe)
-
-    def create(name: str, **options: Any) -> Any:
-        eventually("a free machine", candidates)
-        nets = [{"uuid": network.id}]
-        return nova.create_server(name=name, image_id=image.id, flavor_id=flavor.id, networks=nets, **options)
-
-    def is_free(node: str) -> Any:
-        found = machines.get_node(node)
-        return found.provision_state == "available" and not found.instance_id
-
-    eventually("a free machine", candidates)
-    stack.map_host()
-    # The only machine is used twice: nothing of the first server stays on it.
-    for name, interface in (("first", "neutron"), ("second", "flat")):
-        node = next(machines.nodes()).id
-        machines.update_node(node, network_interface=interface)
-        server = reaches(create(name, config_drive=True), "ACTIVE")
-        assert server.hypervisor_hostname == node
-        # Neutron knows where the server is, so its DHCP answers there, and has no port of the ramdisk any more.
-        card = next(machines.ports(node=node)).address
-        bound = [(port.device_id, port.binding_host_id) for port in cloud.network.ports(mac_address=card)]
-        assert bound == [(server.id, node)], bound
-        nova.stop_server(server)
-        reaches(server, "SHUTOFF")
-        assert machines.get_node(node).power_state == "power off"
-        nova.start_server(server)
-        reaches(server, "ACTIVE")
-        if name == "second":
-            rebuild = {"rebuild": {"imageRef": image.id}}
-            # From 2.93 on, Nova takes each rebuild for one of a boot volume.
-            answer = nova.post(f"/servers/{server.id}/action", json=rebuild, microversion="2.92")
-            assert answer.ok, answer.text
-            time.sleep(2)
-            reaches(server, "ACTIVE")
-            nova.rescue_server(server, admin_pass="s3cret")
-            reaches(server, "RESCUE")
-            nova.unrescue_server(server)
-            reaches(server, "ACTIVE")
-            # Somebody switches the machine off beside Nova, which hears of it.
-            machines.set_node_power_state(node, "power off")
-            reaches(server, "SHUTOFF")
-            # Nova compares with what it read up to a period ago, and is in order again after the next comparison.
-            time.sleep(2.5 * COMPARES_EVERY)
-            reaches(server, "SHUTOFF")
-            # And on again while Nova's API is down. If Nova found that out by itself, it would switch the machine off.
-            stack.end("nova")
-            machines.set_node_power_state(node, "power on", wait=True)
-            time.sleep(2.5 * COMPARES_EVERY)
-            stack.start_nova_api()
-            reaches(server, "ACTIVE")
-            time.sleep(1.5 * COMPARES_EVERY)
-            reaches(server, "ACTIVE")
-            assert machines.get_node(node).power_state == "power on"
-        nova.delete_server(server)
-        nova.wait_for_delete(server, wait=LIMIT)
-        eventually("the machine to be free", functools.partial(is_free, node))
-
-    # A server that is deleted while its machine is deployed leaves no machine to nobody.
-    hasty = create("hasty")
-    node = eventually("its machine", lambda: nova.get_server(hasty.id).hypervisor_hostname)
-    eventually("its deployment", lambda: machines.get_node(node).provision_state != "available")
-    nova.delete_server(hasty)
-    nova.wait_for_delete(hasty, wait=LIMIT)
-    eventually("the machine to be free", lambda: is_free(node))
-
-
-main()
+if __name__ == "__main__":
+    main()

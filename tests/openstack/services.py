@@ -1,4 +1,7 @@
-"""The real Keystone, Placement, Glance, Neutron and Nova, as small as they work, on free ports of loopback.
+"""The real Keystone, Placement, Glance, Neutron, Cinder and Nova, as small as they work, on free ports of loopback.
+
+Neutron sets a switch through networking-generic-switch, whose fake device logs its commands. Cinder exports files
+through the real `tgtd`.
 
 `prepare()` starts all but Nova, `start_nova()` what needs conductors that answer. `stop()` ends whatever was started.
 """
@@ -6,6 +9,7 @@
 import configparser
 import os
 import pathlib
+import re
 import shutil
 import socket
 import subprocess
@@ -17,7 +21,7 @@ import openstack
 
 BIN = pathlib.Path(sys.executable).parent
 PASSWORD = "s3cret"
-SERVICES = ("placement", "glance", "neutron", "nova", "baton")
+SERVICES = ("placement", "glance", "neutron", "cinder", "nova", "baton")
 # How long a service may take to listen. Their first start compiles thousands of modules.
 START_MAX = 180
 COMPARES_EVERY = 10
@@ -37,13 +41,14 @@ class Stack:
         self.etc = directory / "etc"
         self.etc.mkdir(parents=True)
         self.running: dict[str, subprocess.Popen[bytes]] = {}
-        names = ("mariadb", "rabbitmq", "epmd", "erlang", "keystone", "placement", "glance", "neutron", "nova")
+        names = ("mariadb", "rabbitmq", "epmd", "erlang", "tgtd", "keystone", *SERVICES)
         self.ports = {name: free_port() for name in names}
         self.keystone = self.url("keystone") + "/v3"
         self.environment = {
             **os.environ,
             "PATH": f"{BIN}:{os.environ['PATH']}:/usr/sbin",
             "PYTHONWARNINGS": "ignore",
+            "TGT_IPC_SOCKET": str(directory / "tgtd"),
             "OS_NEUTRON_CONFIG_FILES": "neutron.conf",
             **{f"OS_{name.upper()}_CONFIG_DIR": str(self.etc) for name in ("keystone", *SERVICES)},
         }
@@ -58,9 +63,28 @@ class Stack:
         self.fill_catalog(baremetal_url)
         for name in ("placement", "glance", "neutron"):
             self.serve(name, f"{name}.wsgi.api")
+        self.start_cinder()
+
+    def start_cinder(self) -> None:
+        port, file = self.ports["tgtd"], f"--config-file={self.etc / 'cinder.conf'}"
+        self.start("tgtd", "tgtd", "--foreground", "--iscsi", f"portal=127.0.0.1:{port}", port=port)
+        self.serve("cinder", "cinder.wsgi.api", file)
+        for name in ("cinder-scheduler", "cinder-volume"):
+            self.start(name, name, file, PYTHONPATH=pathlib.Path(__file__).parent, PYTHONDONTWRITEBYTECODE=1)
+
+    def switch_commands(self) -> list[str]:
+        """What Neutron has told the switch about its port so far."""
+        log = (self.dir / "neutron.log").read_text(errors="replace")
+        return re.findall(r"netmiko_devices\.fake .*\] (.*eth7.*?)(?:\x1b.*)?$", log, re.MULTILINE)
 
     def url(self, name: str) -> str:
         return f"http://127.0.0.1:{self.ports[name]}"
+
+    def openstack(self, *words: str) -> None:
+        """The command line client, as the administrator."""
+        login = ("username=admin", f"password={PASSWORD}", "project-name=admin", f"auth-url={self.keystone}")
+        domains = ("user-domain-id=default", "project-domain-id=default")
+        self.run("openstack", *(f"--os-{option}" for option in (*login, *domains)), *words)
 
     def connect(self, user: str = "admin", project: str = "admin") -> Any:
         account = {"auth_url": self.keystone, "username": user, "password": PASSWORD, "project_name": project}
@@ -97,12 +121,12 @@ class Stack:
         if port:
             raise SystemExit(f"{name} does not listen:\n{log.read_text(errors='replace')[-4000:]}")
 
-    def serve(self, name: str, module: str) -> None:
+    def serve(self, name: str, module: str, *arguments: str) -> None:
         """Serves a WSGI application, which reads the arguments of its process by itself."""
         port = self.ports[name]
         program = (
-            f"import sys; sys.argv = ['{name}']\nfrom {module} import application\nfrom waitress import serve\n"
-            f"serve(application, host='127.0.0.1', port={port}, threads=8)"
+            f"import sys; sys.argv = {[name, *arguments]}\nfrom {module} import application\n"
+            f"from waitress import serve\nserve(application, host='127.0.0.1', port={port}, threads=8)"
         )
         self.start(name, sys.executable, "-c", program, port=port)
 
@@ -133,7 +157,7 @@ class Stack:
         options = [f"--port={port}", f"--socket={place}", "--bind-address=127.0.0.1", "--max-connections=500"]
         quick = "--innodb-flush-log-at-trx-commit=0"
         self.start("mariadb", "mariadbd", "--no-defaults", user, f"--datadir={data}", *options, quick, port=port)
-        databases = ("keystone", "placement", "glance", "neutron", "nova_api", "nova", "nova_cell0")
+        databases = ("keystone", "placement", "glance", "neutron", "cinder", "nova_api", "nova", "nova_cell0")
         statements = [f"CREATE DATABASE {name} CHARACTER SET utf8mb3;" for name in databases]
         statements.append(
             f"CREATE USER stack@'127.0.0.1' IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON *.* TO stack@'127.0.0.1';"
@@ -209,20 +233,41 @@ class Stack:
                 "DEFAULT": {
                     "transport_url": queue,
                     "core_plugin": "ml2",
-                    "service_plugins": "",
+                    "service_plugins": "trunk",
                     "api_paste_config": packaged / "neutron/api-paste.ini",
                     "state_path": self.dir / "neutron",
                 },
                 "oslo_concurrency": {"lock_path": self.dir / "locks"},
                 "database": self.database("neutron"),
-                "ml2": {"type_drivers": "flat", "tenant_network_types": "", "mechanism_drivers": "baremetal"},
+                "ml2": {"type_drivers": "flat,vlan", "tenant_network_types": "", "mechanism_drivers": "genericswitch"},
+                "ml2_type_vlan": {"network_vlan_ranges": "racks"},
+                "genericswitch:leaf": {"device_type": "netmiko_fake"},
+                "ironic": {**login("neutron"), "enable_notifications": "true"},
                 "ml2_type_flat": {"flat_networks": "racks"},
                 "nova": login("neutron"),
                 "placement": login("neutron"),
                 "keystone_authtoken": login("neutron"),
             },
         )
-        users = ("service_user", "placement", "neutron", "ironic", "keystone_authtoken")
+        self.write(
+            "cinder.conf",
+            {
+                "DEFAULT": {
+                    "transport_url": queue,
+                    "enabled_backends": "files",
+                    "my_ip": "127.0.0.1",
+                    "api_paste_config": packaged / "cinder/api-paste.ini",
+                    "resource_query_filters_file": packaged / "cinder/resource_filters.json",
+                    "state_path": self.dir,
+                },
+                "files": {"volume_driver": "file_volumes.FileVolumes", "target_port": self.ports["tgtd"]},
+                "oslo_concurrency": {"lock_path": self.dir / "locks"},
+                "database": self.database("cinder"),
+                "nova": login("cinder"),
+                "keystone_authtoken": login("cinder"),
+            },
+        )
+        users = ("service_user", "placement", "neutron", "cinder", "ironic", "keystone_authtoken")
         self.write(
             "nova.conf",
             {
@@ -260,6 +305,7 @@ class Stack:
         self.run("placement-manage", "--config-file", self.etc / "placement.conf", "db", "sync")
         self.run("glance-manage", "--config-file", self.etc / "glance-api.conf", "db_sync")
         self.run("neutron-db-manage", "--config-file", self.etc / "neutron.conf", "upgrade", "heads")
+        self.run("cinder-manage", "--config-file", self.etc / "cinder.conf", "db", "sync")
         nova = ("nova-manage", "--config-file", self.etc / "nova.conf")
         cell0 = self.database("nova_cell0")["connection"]
         self.run(*nova, "api_db", "sync")
@@ -271,7 +317,7 @@ class Stack:
         people = self.connect().identity
         project = people.create_project(name="service", domain_id="default")
         roles = [people.find_role(name) or people.create_role(name=name) for name in ("admin", "service")]
-        kinds = ("placement", "image", "network", "compute", "baremetal")
+        kinds = ("placement", "image", "network", "block-storage", "compute", "baremetal")
         for name, kind in zip(SERVICES, kinds, strict=True):
             user = people.create_user(name=name, password=PASSWORD, domain_id="default")
             for role in roles:
@@ -279,7 +325,7 @@ class Stack:
             url = baremetal_url if kind == "baremetal" else self.url(name)
             service = people.create_service(name=name, type=kind)
             for interface in ("public", "internal"):
-                address = url + "/v2.1" if kind == "compute" else url
+                address = url + {"compute": "/v2.1", "block-storage": "/v3"}.get(kind, "")
                 people.create_endpoint(service_id=service.id, interface=interface, url=address, region_id="one")
 
     def map_host(self) -> None:

@@ -33,6 +33,7 @@ pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now
             IntentKind::Power { request, .. } => request.as_str(),
             IntentKind::Provision { verb } => verb.as_str(),
             IntentKind::Command(command) => command.operation(),
+            IntentKind::Connect(_) => "connect to networks",
         },
         "holder": state.host_of(intent.holder),
         "epoch": intent.epoch,

@@ -22,6 +22,7 @@ use baton_model::ids::NodeId;
 use baton_model::machine::{self, Answer, BmcCommand, PowerAction};
 use baton_model::node::core::{Rules, check_request};
 use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::wishes::check_wish;
 use baton_model::port::agent::Drives;
@@ -278,10 +279,12 @@ impl Cluster {
         };
         check_request(node, &request, rules)?;
         note(call, node.id, &request);
-        Ok(self
-            .nodes
-            .request(node.id, call.request_id(), request)
-            .await?)
+        let mut id = call.request_id();
+        if let NodeRequest::Connect(Rewiring::Detach(_)) = request {
+            // It may take back what the same call has asked for, and is no repetition of that.
+            id.0 = format!("{id}-detach").into();
+        }
+        Ok(self.nodes.request(node.id, id, request).await?)
     }
 }
 

@@ -1,8 +1,13 @@
-//! `/v1/events`: what the network service tells. It is checked and ignored, since baton wires no ports.
+//! `/v1/events`: what the network service tells of its ports. It goes into the timeline of the node, and work that waits for a switch
+//! looks at once. Nothing depends on it: that work asks Neutron itself.
 
+use crate::cluster::Handle;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::ident::parse_uuid;
 use crate::http::reply::Reply;
+use baton_model::object::Kind;
+use baton_model::port::node::NodeRequest;
 use serde_json::Value;
 
 /// Events that neutron sends (Ironic `api/controllers/v1/event.py`).
@@ -12,8 +17,14 @@ const EVENTS: [&str; 3] = [
     "network.delete_port",
 ];
 
+/// The states of a port in Neutron, and what it says of one that is gone.
+const STATES: [&str; 5] = ["ACTIVE", "BUILD", "DOWN", "ERROR", "DELETED"];
+
+/// Events of one request that are handed on. Neutron sends what it has gathered in two seconds.
+const EVENTS_MAX: usize = 256;
+
 /// `POST /v1/events`.
-pub(crate) async fn take(call: Call) -> Result<Reply, ApiError> {
+pub(crate) async fn take(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let body = call.json()?;
     let events = body
         .get("events")
@@ -27,6 +38,29 @@ pub(crate) async fn take(call: Call) -> Result<Reply, ApiError> {
         let name = name.unwrap_or_default();
         if !EVENTS.contains(&name) {
             return Err(ApiError::bad(format!("Invalid event type: {name}")));
+        }
+    }
+    let tell = |event: &Value| {
+        let address = event["mac_address"].as_str()?.to_ascii_lowercase();
+        let port = parse_uuid(event["port_id"].as_str()?)?;
+        let status = STATES.into_iter().find(|known| event["status"] == *known)?;
+        let state = cluster.state();
+        let find = |kind| state.objects().by_address(kind, &address)?.node;
+        let node = state.node(find(Kind::Port).or_else(|| find(Kind::Portgroup))?)?;
+        Some((
+            node.clone(),
+            format!("Neutron reports its port {port}: {status}"),
+        ))
+    };
+    let told: Vec<_> = events.iter().filter_map(tell).take(EVENTS_MAX).collect();
+    for (node, what) in told {
+        if cluster
+            .work(&call, &node, NodeRequest::Seen(what.into()))
+            .await
+            .is_err()
+        {
+            // Each further one might wait as long for its conductor.
+            break;
         }
     }
     Ok(Reply::done(None))

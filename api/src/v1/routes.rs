@@ -396,7 +396,7 @@ pub(crate) fn routes() -> Routes {
         // --- The rest ---
         .add(GET, "/volume", "baremetal:volume:list", hidden(32), Full, volume::all)
         .add(GET, "/shards", "baremetal:shards:get", gate(82, SHARDS), Full, shards::list)
-        .add(POST, "/events", "baremetal:events:post", hidden(54), Partly("accepted and ignored"), events::take)
+        .add(POST, "/events", "baremetal:events:post", hidden(54), Full, events::take)
         .add(GET, "/lookup", "baremetal:driver:ipa_lookup", gate(22, NOT_YET), Full, agent::lookup)
         .add(POST, "/heartbeat/{node}", "baremetal:node:ipa_heartbeat", gate(22, NOT_YET),
             Partly("`agent_status` of anaconda is ignored"), agent::heartbeat)

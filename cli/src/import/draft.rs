@@ -38,8 +38,6 @@ const OF_MAKERS: [&str; 3] = ["drac", "ilo", "irmc"];
 pub(super) struct Draft {
     pub(super) node: Map<String, Value>,
     pub(super) notes: Vec<String>,
-    /// Ironic has Neutron put the machine into its networks, and baton does not.
-    pub(super) loses_networks: bool,
 }
 
 impl Draft {
@@ -69,7 +67,6 @@ impl Draft {
         Ok(Self {
             node: draft,
             notes: notes.into_iter().collect(),
-            loses_networks: false,
         })
     }
 
@@ -92,7 +89,6 @@ impl Draft {
             let own = known[format!("default_{key}")].as_str().unwrap_or("none");
             self.notes.push(format!("{key}: {own} in place of {name}"));
             if slot == Slot::Network && name == "neutron" {
-                self.loses_networks = true;
                 let text = "nobody changes the VLANs of this machine any more";
                 self.notes.push(text.to_owned());
             }
@@ -187,7 +183,7 @@ mod tests {
         assert_eq!(draft.node["bios_interface"], "redfish");
         assert_eq!(draft.node["boot_interface"], "redfish-virtual-media");
         assert_eq!(draft.node.get("network_interface"), None);
-        assert!(draft.loses_networks);
+        assert!(draft.notes[1].contains("VLANs"), "{:?}", draft.notes);
         assert_eq!(draft.notes.len(), 2, "{:?}", draft.notes);
     }
 

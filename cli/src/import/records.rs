@@ -1,4 +1,4 @@
-//! What comes along with nodes: their ports, port groups, volumes and allocations, and the records that belong to no node.
+//! What comes along with nodes: their ports, port groups, VIFs, volumes and allocations, and the records that belong to no node.
 
 use super::{Move, name, picked};
 use crate::{ClientError, list};
@@ -133,15 +133,25 @@ impl Move<'_> {
     /// Creates what belongs to a node that baton has just got.
     pub(super) async fn create_parts(&self, node: &Value) -> Result<(), ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
+        let mut vifs = Vec::new();
         for (collection, keys) in PARTS {
             let path = format!("/v1/{collection}?node={uuid}&detail=true");
             let found = self.ironic.get(&path).await?;
             let key = collection.rsplit('/').next().unwrap_or_default();
             for part in list(&found[key]) {
+                if let Some(vif) = part["internal_info"]["tenant_vif_port_id"].as_str() {
+                    let place = format!("{}_uuid", key.trim_end_matches('s'));
+                    vifs.push(json!({"id": vif, place: part["uuid"]}));
+                }
                 let part = picked(part, keys);
                 let path = format!("/v1/{collection}");
                 self.baton.post(&path, part.into()).await?;
             }
+        }
+        for vif in vifs {
+            self.baton
+                .post(&format!("/v1/nodes/{uuid}/vifs"), vif)
+                .await?;
         }
         let traits = json!({"traits": node["traits"]});
         let path = format!("/v1/nodes/{uuid}/traits");

@@ -36,4 +36,8 @@ pub struct Faults {
     pub token_life_s: u32,
     /// The identity service answers 503.
     pub identity_down: bool,
+    /// Ports that are bound stay down.
+    pub switches_wait: bool,
+    /// The network service sends the first half of each answer only.
+    pub half_answers: bool,
 }

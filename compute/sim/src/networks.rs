@@ -1,5 +1,5 @@
 //! The network service under `/network/v2.0`: ports in networks, with the rules that baton has to live with (Neutron's `db_base_plugin_v2.py`
-//! and `ml2/plugin.py`): an address is once in a network, and stays while the port is bound.
+//! and `ml2/plugin.py`): an address is once in a network, and stays while the port is bound. Binding fails for a port that names no switch.
 
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -11,6 +11,7 @@ pub(super) struct Networks {
     /// Names by id.
     pub(super) networks: BTreeMap<Uuid, String>,
     pub(super) ports: BTreeMap<Uuid, Map<String, Value>>,
+    switches_wait: bool,
     made: u128,
 }
 
@@ -33,6 +34,12 @@ impl Networks {
         id
     }
 
+    /// Whether ports stay down although they are bound.
+    pub(super) fn hold_switches(&mut self, wait: bool) {
+        self.switches_wait = wait;
+        self.ports.values_mut().for_each(|port| bind(port, wait));
+    }
+
     /// Answers a request; `path` is what comes after the version.
     pub(super) fn answer(&mut self, method: &str, path: &str, query: &str, body: &Value) -> Told {
         let mut parts = path.trim_matches('/').split('/');
@@ -45,7 +52,7 @@ impl Networks {
                 let all = self
                     .networks
                     .iter()
-                    .map(|(id, name)| json!({"id": id, "name": name}));
+                    .map(|(id, name)| json!({"id": id, "name": name, "provider:physical_network": "racks"}));
                 (200, json!({"networks": filtered(all, query)}))
             }
             ("GET", "ports", None) => {
@@ -82,17 +89,18 @@ impl Networks {
         let id = self.draw();
         let mut port = json!({
             "id": id, "mac_address": format!("fa:16:3e:00:00:{:02x}", self.made % 256), "binding:host_id": "", "binding:profile": {},
-            "device_id": "", "device_owner": "",
+            "device_id": "", "device_owner": "", "project_id": "tenant", "extra_dhcp_opts": [],
         });
         for (key, value) in asked.as_object().into_iter().flatten() {
             port[key] = value.clone();
         }
-        let Value::Object(port) = port else {
+        let Value::Object(mut port) = port else {
             return refused(400, "HTTPBadRequest", "no port");
         };
         if let Some(refusal) = self.conflict(id, &port) {
             return refusal;
         }
+        bind(&mut port, self.switches_wait);
         self.ports.insert(id, port.clone());
         (201, json!({"port": port}))
     }
@@ -109,6 +117,8 @@ impl Networks {
         for (key, value) in asked.as_object().into_iter().flatten() {
             let value = if key == "mac_address" && value.is_null() {
                 format!("fa:16:3e:ff:00:{:02x}", id.as_u128() % 256).into()
+            } else if key == "extra_dhcp_opts" {
+                merged(&known[key], value)
             } else {
                 value.clone()
             };
@@ -125,6 +135,7 @@ impl Networks {
         if let Some(refusal) = self.conflict(id, &port) {
             return refusal;
         }
+        bind(&mut port, self.switches_wait);
         self.ports.insert(id, port.clone());
         (200, json!({"port": port}))
     }
@@ -152,4 +163,26 @@ fn filtered(all: impl Iterator<Item = Value>, query: &str) -> Vec<Value> {
         .collect();
     let fits = |one: &Value| words.iter().all(|(key, value)| one[*key] == **value);
     all.filter(fits).collect()
+}
+
+/// What a driver for switches makes of the binding of a port.
+fn bind(port: &mut Map<String, Value>, switches_wait: bool) {
+    let has_switch = port["binding:profile"]["local_link_information"][0].is_object();
+    let (kind, status) = match (port["binding:host_id"] != "", has_switch) {
+        (false, _) => ("unbound", "DOWN"),
+        (true, false) => ("binding_failed", "DOWN"),
+        (true, true) => ("other", if switches_wait { "DOWN" } else { "ACTIVE" }),
+    };
+    port.insert("binding:vif_type".to_owned(), kind.into());
+    port.insert("status".to_owned(), status.into());
+}
+
+/// DHCP options that are not named stay, and a null removes one.
+fn merged(known: &Value, asked: &Value) -> Value {
+    let mut all = known.as_array().cloned().unwrap_or_default();
+    for one in asked.as_array().into_iter().flatten() {
+        all.retain(|other| other["opt_name"] != one["opt_name"]);
+        all.extend((!one["opt_value"].is_null()).then(|| one.clone()));
+    }
+    all.into()
 }

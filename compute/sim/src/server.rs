@@ -339,8 +339,15 @@ async fn networks(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
     };
     let asked = serde_json::from_slice(&body).unwrap_or_default();
     let mut state = shared.state();
+    let wait = state.faults.switches_wait;
+    state.networks.hold_switches(wait);
     let (status, told) = state.networks.answer(&method, path, &query, &asked);
-    reply(status, &told)
+    let mut reply = reply(status, &told);
+    if state.faults.half_answers {
+        let whole = Bytes::from(told.to_string());
+        *reply.body_mut() = Full::new(whole.slice(..whole.len() / 2));
+    }
+    reply
 }
 
 // --- Events -------------------------------------------------------------------------------------

@@ -1,11 +1,13 @@
 //! Machines in the networks of the simulated network service.
 
 use super::simulator;
-use baton_compute::{ComputeOptions, NeutronClient};
+use baton_compute::{ComputeOptions, NeutronClient, ServiceLogin};
 use baton_compute_sim::{PASSWORD, Simulator, USER};
 use baton_config::sections::NeutronSection;
 use baton_model::ids::NodeId;
-use baton_model::port::network::{Card, Connection, Networks as _, RamdiskNetwork};
+use baton_model::json::Json;
+use baton_model::port::network::{Card, Connection, Networks as _, RamdiskNetwork, Vif};
+use baton_model::port::service::Tenant;
 use baton_model::secret::Secret;
 use serde_json::Value;
 use uuid::Uuid;
@@ -22,15 +24,13 @@ fn client(simulator: &Simulator) -> NeutronClient {
         ..NeutronSection::default()
     };
     let options = ComputeOptions::from_login(&section.login()).expect("sound");
-    NeutronClient::new(options).expect("no files")
+    NeutronClient::new(ServiceLogin::new(options).expect("no files"))
 }
 
 fn card() -> Card {
     Card {
-        address: MAC.into(),
-        links: Vec::new(),
-        group: None,
-        physical_network: None,
+        address: Some(MAC.into()),
+        ..Card::default()
     }
 }
 
@@ -42,8 +42,14 @@ fn wish(ramdisk: Option<&str>, vif: Option<&str>, has_instance: bool) -> Connect
             security_groups: Vec::new(),
             cards: vec![card()],
         }),
-        vifs: vif.map(|vif| (vif.into(), card())).into_iter().collect(),
-        has_instance,
+        vifs: Vec::from_iter(vif.map(|id| Vif {
+            id: id.into(),
+            card: card(),
+            is_wanted: has_instance,
+        })),
+        leaves_all: ramdisk.is_none() && !has_instance,
+        boot: None,
+        awaits_switch: false,
     }
 }
 
@@ -138,4 +144,71 @@ async fn what_is_missing_is_named_and_final_and_what_may_pass_is_not() {
         .await
         .expect_err("down");
     assert!(!error.is_final, "{}", error.text);
+}
+
+#[tokio::test]
+async fn a_port_that_no_record_names_is_freed_and_half_an_answer_is_no_proof_of_that() {
+    let simulator = simulator().await;
+    let user = simulator.user_port(&simulator.network("racks").to_string());
+    let client = client(&simulator);
+    assert_eq!(client.connect(wish(None, Some(&user), true)).await, Ok(()));
+    simulator.fault(|faults| faults.half_answers = true);
+    let error = client
+        .connect(wish(None, None, false))
+        .await
+        .expect_err("half");
+    assert!(
+        !error.is_final && error.text.contains("incomplete"),
+        "{error}"
+    );
+    simulator.fault(|faults| faults.half_answers = false);
+    assert_eq!(client.connect(wish(None, None, false)).await, Ok(()));
+    assert_eq!(of_machine(&simulator), []);
+    assert_eq!(simulator.ports()[0]["binding:host_id"], "");
+}
+
+#[tokio::test]
+async fn a_ramdisk_needs_one_card_that_can_be_bound() {
+    let simulator = simulator().await;
+    let _ = simulator.network("racks");
+    let client = client(&simulator);
+    let mut wish = Connection {
+        awaits_switch: true,
+        ..wish(Some("racks"), None, false)
+    };
+    let error = client.connect(wish.clone()).await.expect_err("no switch");
+    assert!(
+        error.is_final && error.text.contains("local_link_connection"),
+        "{error}"
+    );
+    wish.ramdisk.as_mut().expect("it has").cards.push(Card {
+        address: Some("52:54:00:00:00:02".into()),
+        links: vec![Json::parse(r#"{"port_id": "7"}"#).expect("JSON")],
+        ..Card::default()
+    });
+    assert_eq!(client.connect(wish).await, Ok(()));
+}
+
+#[tokio::test]
+async fn a_node_of_a_project_gets_no_port_of_another_one() {
+    let simulator = simulator().await;
+    let user = simulator.user_port(&simulator.network("racks").to_string());
+    let client = client(&simulator);
+    let find = |vif: &str, project: &str| {
+        client.find_vif(
+            vif.into(),
+            Tenant {
+                projects: vec![project.into()],
+                instance: None,
+            },
+        )
+    };
+    assert_eq!(find(&user, "tenant").await, Ok(vec!["racks".into()]));
+    for (vif, project) in [(&*user, "other"), (&format!("{user}?a b"), "tenant")] {
+        let error = find(vif, project).await.expect_err(vif);
+        assert!(
+            error.is_final && error.text.contains("has no port"),
+            "{error}"
+        );
+    }
 }

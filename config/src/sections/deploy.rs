@@ -86,6 +86,12 @@ section! {
     /// Kernel parameters for the ramdisk, over the network and with virtual media. `kernel_append_params` in the `driver_info` of
     /// a node replaces them.
     kernel_append_params: String = "nofb vga=normal";
+    /// Address of the TFTP server that has iPXE, which Neutron's DHCP tells machines. Unset: the host in `deploy.http_url`.
+    tftp_server: Option<String> = Nothing;
+    /// The file there for machines that boot in BIOS mode.
+    ipxe_bootfile_name: String = "undionly.kpxe";
+    /// The file there for machines that boot in UEFI mode.
+    uefi_ipxe_bootfile_name: String = "snponly.efi";
     /// Directory for images, kernels and ramdisks. Unset: `images` in `cluster.data_dir`.
     instance_master_path: Option<PathBuf> = Nothing;
     /// Maximum size of this directory in MiB. baton leaves 2 GiB of the disk free in any case.

@@ -2,6 +2,7 @@
 
 mod admin;
 mod api;
+mod cinder;
 mod cluster;
 mod conductor;
 mod default;
@@ -20,6 +21,7 @@ mod sync_pool;
 
 pub use admin::AdminSection;
 pub use api::ApiSection;
+pub use cinder::CinderSection;
 pub use cluster::ClusterSection;
 pub use conductor::{CleaningStepSource, ConductorSection, LesseeSource};
 pub use default::{AuthStrategy, DefaultSection};

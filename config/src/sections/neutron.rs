@@ -38,4 +38,7 @@ login_section! {
     servicing_network_security_groups: Vec<String> = [];
     /// Connect all ports of a node for the deploy agent, not only those with `pxe_enabled`.
     add_all_ports: bool = false;
+    /// With the network interface `neutron`: start a machine only when Neutron says that its ports are active, and fail if Neutron cannot
+    /// bind them. `fail_on_binding_failure` in the `driver_info` of a node replaces it, also for `flat`.
+    fail_on_port_binding_failure: bool = true;
 }

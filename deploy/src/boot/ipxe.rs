@@ -3,6 +3,7 @@
 //! Addresses in them are relative, so the conductor that gave the first script gives the rest, whatever it is called.
 
 use super::parameters::{Parameters, Way};
+use baton_model::object::volume::Iscsi;
 
 /// The first script, the same for all machines; DHCP names it. It tells us every network card, since a node's port may be
 /// another one than that which booted. What iPXE does not know it leaves empty.
@@ -53,4 +54,33 @@ sleep 10
 reboot
 "
     ))
+}
+
+/// Gives a setting its value byte by byte, so that no character means anything to iPXE.
+fn set(name: &str, value: &str) -> String {
+    let bytes: Vec<_> = value.bytes().map(|byte| format!("{byte:02x}")).collect();
+    if bytes.is_empty() {
+        format!("clear {name}\n")
+    } else {
+        format!("set {name}:hex {}\n", bytes.join(":"))
+    }
+}
+
+/// The script that boots the first of these volumes. The system finds all of them in the firmware's table (iBFT).
+pub(crate) fn volume_script(initiator: &str, volumes: &[Iscsi]) -> String {
+    let mut script = format!("#!ipxe\n{}", set("initiator-iqn", initiator));
+    // The numbers that a BIOS has for disks.
+    for (drive, volume) in (0x80..=0xff_u8).zip(volumes) {
+        let login = volume.login.as_ref().map(|login| login.expose().clone());
+        let (user, password) = login.unwrap_or_default();
+        script += &set("username", &user);
+        script += &set("password", &password);
+        script += &format!(
+            "sanhook --drive {drive:#x} {} || goto failed\n",
+            volume.paths.join(" ")
+        );
+    }
+    // Never the next boot device: the local disk is not the instance's.
+    script
+        + "sanboot --drive 0x80 ||\n:failed\necho Could not boot from the volume; rebooting\nsleep 10\nreboot\n"
 }

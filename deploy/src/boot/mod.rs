@@ -12,7 +12,7 @@ mod parameters;
 pub use loaders::{LoaderPaths, Loaders};
 pub use parameters::Parameters;
 
-pub(crate) use ipxe::{FIRST as FIRST_SCRIPT, NOTHING as NOTHING_TO_BOOT};
+pub(crate) use ipxe::{FIRST as FIRST_SCRIPT, NOTHING as NOTHING_TO_BOOT, volume_script};
 
 use crate::background;
 use crate::flight::Flights;

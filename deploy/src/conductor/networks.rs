@@ -1,19 +1,25 @@
 //! In which networks a machine has to be, from the records of its node. Names of networks are those of Ironic's `[neutron]`.
 
-use super::{Inner, never};
-use baton_config::sections::NeutronSection;
+use baton_config::Config;
+use baton_config::sections::{NeutronSection, PxeSection};
+use baton_model::driver::python::flag;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, Network};
+use baton_model::machine::{AgentFailure, BootMode, Network};
+use baton_model::node::boot::wanted_mode;
+use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
+use baton_model::node::ramdisk::{BootWay, boots_from_volume};
 use baton_model::node::record::NodeRecord;
-use baton_model::object::vif::vif_of;
+use baton_model::object::vif::{places, vif_of};
 use baton_model::object::{Kind, Object};
-use baton_model::port::network::{Card, Connection, RamdiskNetwork};
-use baton_model::state::ClusterState;
+use baton_model::port::network::{Card, Connection, NetworkBoot, Networks, RamdiskNetwork, Vif};
+use baton_model::state::{ClusterState, StateView};
+use hyper::Uri;
 use serde_json::{Map, Value};
+use std::sync::Arc;
 
 /// A port or port group as the network service has to see it.
-fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Option<Card> {
+fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Card {
     let body = place.body.to_map();
     let text = |body: &Map<String, Value>, key: &str| body.get(key)?.as_str().map(Box::<str>::from);
     let link = |body: &Map<String, Value>| {
@@ -21,7 +27,7 @@ fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Option<Card>
         Some(Json::from_map(link)).filter(|link| !link.is_empty())
     };
     let mut card = Card {
-        address: text(&body, "address")?,
+        address: text(&body, "address"),
         links: link(&body).into_iter().collect(),
         group: None,
         physical_network: text(&body, "physical_network"),
@@ -37,20 +43,29 @@ fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Option<Card>
                 card.physical_network = card.physical_network.or(network);
             }
         }
-        let field = |key: &str| body.get(key).cloned().unwrap_or_default();
+        // Neutron's drivers look for `bond_miimon`, and Linux calls it `miimon`.
+        let properties = body
+            .get("properties")
+            .and_then(Value::as_object)
+            .into_iter()
+            .flatten();
+        let properties = properties.map(|(key, value)| {
+            let prefix = if key.starts_with("bond") { "" } else { "bond_" };
+            (format!("{prefix}{key}"), value.clone())
+        });
         let group = [
             ("id", id.into()),
             (
                 "name",
                 place.name.as_deref().map_or(Value::Null, Value::from),
             ),
-            ("bond_mode", field("mode")),
-            ("bond_properties", field("properties")),
+            ("bond_mode", body.get("mode").cloned().unwrap_or_default()),
+            ("bond_properties", properties.collect()),
         ];
         let group = group.map(|(key, value)| (key.to_owned(), value));
         card.group = Some(Json::from_map(&Map::from_iter(group)));
     }
-    Some(card)
+    card
 }
 
 /// The network for the ramdisk in this state, and its security groups. What a node names itself goes first.
@@ -93,83 +108,133 @@ fn network_of(options: &NeutronSection, node: &NodeRecord) -> Option<(String, Ve
     Some((network?, groups.clone()))
 }
 
-/// Where the machine has to be connected.
-fn wish(
-    options: &NeutronSection,
-    state: &ClusterState,
-    node: &NodeRecord,
-    wanted: Network,
-) -> Result<Connection, String> {
-    let objects = state.objects();
-    let ports: Vec<_> = objects.of_node(node.id, Kind::Port, None).collect();
-    let groups = objects.of_node(node.id, Kind::Portgroup, None);
-    let vifs = ports.iter().copied().chain(groups).filter_map(|place| {
-        let vif = vif_of(place)?;
-        Some((vif.into(), card(state, node, place)?))
-    });
-    let is_flat = &*node.interfaces.network == "flat";
-    let is_deployed = matches!(
-        node.provision_state,
-        ProvisionState::Deploying
-            | ProvisionState::WaitCallBack
-            | ProvisionState::Rescuing
-            | ProvisionState::RescueWait
-    );
-    let mut connection = Connection {
-        node: node.id,
-        ramdisk: None,
-        vifs: vifs.collect(),
-        // With `flat`, the instance is in the network in which it is deployed (Ironic `network/flat.py`).
-        has_instance: wanted == Network::Instance
-            || (wanted == Network::Ramdisk && is_flat && is_deployed),
-    };
-    if wanted != Network::Ramdisk || connection.has_instance {
-        return Ok(connection);
-    }
-    let Some((network, security_groups)) = network_of(options, node) else {
-        // A flat network has whatever the ramdisk needs.
-        return if is_flat {
-            Ok(connection)
-        } else {
-            Err("the network interface `neutron` needs `[neutron] provisioning_network`".to_owned())
-        };
-    };
-    let boots = |port: &&&std::sync::Arc<Object>| {
-        options.add_all_ports || port.body.to_map().get("pxe_enabled") != Some(&Value::Bool(false))
-    };
-    let cards: Vec<Card> = ports
-        .iter()
-        .filter(boots)
-        .filter_map(|port| card(state, node, port))
-        .collect();
-    if cards.is_empty() {
-        return Err("the node has no port that may boot from the network (pxe_enabled)".to_owned());
-    }
-    connection.ramdisk = Some(RamdiskNetwork {
-        network: network.into(),
-        security_groups: security_groups
-            .iter()
-            .map(|group| group.as_str().into())
-            .collect(),
-        cards,
-    });
-    Ok(connection)
+/// The network service, and what the configuration says about it.
+pub(super) struct Neutron {
+    pub(super) service: Arc<dyn Networks>,
+    options: NeutronSection,
+    pxe: PxeSection,
+    files_url: Box<str>,
 }
 
-impl Inner {
+impl Neutron {
+    pub(super) fn new(service: Arc<dyn Networks>, config: &Config) -> Self {
+        Self {
+            service,
+            options: config.neutron.clone(),
+            pxe: config.pxe.clone(),
+            files_url: config.files_url().unwrap_or_default(),
+        }
+    }
+
     /// Has the machine connected where it is wanted.
     pub(super) async fn connect(
         &self,
+        state: &StateView,
         node: &NodeRecord,
         wanted: Network,
     ) -> Result<(), AgentFailure> {
-        let Some((networks, options)) = &self.networks else {
-            return Ok(());
+        let wish = self.wish(&state.read(), node, wanted);
+        self.service
+            .connect(wish.map_err(AgentFailure::never)?)
+            .await
+    }
+
+    /// Where the machine has to be connected.
+    fn wish(
+        &self,
+        state: &ClusterState,
+        node: &NodeRecord,
+        wanted: Network,
+    ) -> Result<Connection, &'static str> {
+        use ProvisionState::{Deploying, RescueWait, Rescuing, WaitCallBack};
+        let is_flat = &*node.interfaces.network == "flat";
+        let (has_instance, boots) = match wanted {
+            Network::Instance => (true, boots_from_volume(node)),
+            // With `flat`, the instance is in the network in which it is deployed (Ironic `network/flat.py`).
+            Network::Ramdisk => (
+                is_flat
+                    && matches!(
+                        node.provision_state,
+                        Deploying | WaitCallBack | Rescuing | RescueWait
+                    ),
+                BootWay::of(node) == Some(BootWay::Network),
+            ),
+            Network::Nothing => (false, false),
         };
-        let wish = {
-            let state = self.records.state.read();
-            wish(options, &state, node, wanted).map_err(never)?
+        let rewiring = match node.intent.as_ref().map(|intent| &intent.kind) {
+            Some(IntentKind::Connect(why)) => Some(why),
+            _ => None,
         };
-        networks.connect(wish).await
+        let vifs = places(state, node.id).filter_map(|place| {
+            let id: Box<str> = vif_of(place)?.into();
+            let is_wanted = match rewiring {
+                // The others are left alone, so that one which is broken is in nobody's way.
+                Some(Rewiring::Detach(vif)) => (*vif == id).then_some(false)?,
+                _ => has_instance,
+            };
+            let card = card(state, node, place);
+            Some(Vif {
+                id,
+                card,
+                is_wanted,
+            })
+        });
+        let awaits_switch = flag(&node.driver_info.to_map(), "fail_on_binding_failure")
+            .unwrap_or(!is_flat && self.options.fail_on_port_binding_failure);
+        let ramdisk = match network_of(&self.options, node) {
+            _ if wanted != Network::Ramdisk || has_instance => None,
+            Some((network, groups)) => Some(RamdiskNetwork {
+                network: network.into(),
+                security_groups: groups.into_iter().map(Into::into).collect(),
+                cards: self.boot_cards(state, node)?,
+            }),
+            // A flat network has whatever the ramdisk needs.
+            None if is_flat => None,
+            None => {
+                return Err(
+                    "the network interface `neutron` needs `[neutron] provisioning_network`",
+                );
+            }
+        };
+        Ok(Connection {
+            node: node.id,
+            ramdisk,
+            vifs: vifs.collect(),
+            leaves_all: wanted == Network::Nothing,
+            boot: boots.then(|| self.boot(node)),
+            // Only a machine that is about to start has to wait.
+            awaits_switch: awaits_switch && rewiring.is_none(),
+        })
+    }
+
+    /// The cards that the ramdisk may use.
+    fn boot_cards(
+        &self,
+        state: &ClusterState,
+        node: &NodeRecord,
+    ) -> Result<Vec<Card>, &'static str> {
+        let ports = state.objects().of_node(node.id, Kind::Port, None);
+        let ports = ports.filter(|port| {
+            self.options.add_all_ports || flag(&port.body.to_map(), "pxe_enabled") != Some(false)
+        });
+        let cards: Vec<_> = ports.map(|port| card(state, node, port)).collect();
+        if cards.is_empty() {
+            return Err("the node has no port that may boot from the network (pxe_enabled)");
+        }
+        Ok(cards)
+    }
+
+    fn boot(&self, node: &NodeRecord) -> NetworkBoot {
+        let url = self.files_url.parse::<Uri>().unwrap_or_default();
+        let server = self.pxe.tftp_server.as_deref().or(url.host());
+        let loader = match wanted_mode(node) {
+            BootMode::Uefi => &self.pxe.uefi_ipxe_bootfile_name,
+            BootMode::Bios => &self.pxe.ipxe_bootfile_name,
+        };
+        NetworkBoot {
+            script: format!("{}/boot.ipxe", self.files_url).into(),
+            tftp_server: server.unwrap_or_default().trim_matches(['[', ']']).into(),
+            loader: loader.as_str().into(),
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! [`Records`]: what the records of nodes say about their machines: what they may fetch, and what their agents are told.
 
-use super::document;
+use super::{document, volumes};
 use crate::agent::NodeDocument;
 use crate::boot::{BootFile, Parameters, RamdiskFiles};
 use crate::config_drive::ConfigDrive;
@@ -14,9 +14,11 @@ use baton_model::node::ramdisk::{BootWay, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::BoxFuture;
+use baton_model::port::volume::Volumes;
 use baton_model::secret::Secret;
 use baton_model::state::StateView;
 use serde_json::Value;
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// Stands for the key of an attempt in addresses that all machines without a node share. Nothing behind them is secret.
@@ -39,9 +41,26 @@ pub(super) struct Options {
 pub(super) struct Records {
     pub(super) state: StateView,
     pub(super) options: Options,
+    pub(super) cinder: Option<Arc<dyn Volumes>>,
 }
 
 impl Records {
+    /// The block storage service, if this node has its volumes from there.
+    pub(super) fn cinder(&self, node: &NodeRecord) -> Option<&dyn Volumes> {
+        self.cinder
+            .as_deref()
+            .filter(|_| &*node.interfaces.storage == "cinder")
+    }
+
+    /// The node that has a port with one of these addresses.
+    fn node_of(&self, macs: &[Box<str>]) -> Option<Arc<NodeRecord>> {
+        let state = self.state.read();
+        macs.iter().find_map(|mac| {
+            let port = state.objects().by_address(Kind::Port, mac)?;
+            state.node(port.node?).cloned()
+        })
+    }
+
     /// All that the machine of a node may fetch. The error is fit for `last_error`.
     pub(super) fn attempt(&self, node: &NodeRecord) -> Result<Attempt, String> {
         let info = node.driver_info.to_map();
@@ -153,6 +172,14 @@ fn network_data(node: &NodeRecord) -> Json {
 }
 
 impl Attempts for Records {
+    fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
+        let node = self.node_of(macs);
+        Box::pin(async move {
+            let node = node?;
+            volumes::script(self.cinder(&node), &self.state, &node).await
+        })
+    }
+
     fn find(&self, node: NodeId, key: &str) -> BoxFuture<'_, Option<Attempt>> {
         if node.0.is_nil() && key == DISCOVERY {
             let attempt = self.discovery();
@@ -166,12 +193,7 @@ impl Attempts for Records {
     }
 
     fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>> {
-        let state = self.state.read();
-        let found = macs.iter().find_map(|mac| {
-            let port = state.objects().by_address(Kind::Port, mac)?;
-            state.node(port.node?).cloned()
-        });
-        drop(state);
+        let found = self.node_of(macs);
         if found.is_none() && !macs.is_empty() {
             let attempt = self.discovery();
             return Box::pin(async move { attempt });

@@ -65,6 +65,8 @@ pub trait Attempts: Send + Sync {
     /// The attempt of the node that owns a port with one of these addresses (`aa:bb:cc:dd:ee:ff`), if it boots over the
     /// network now.
     fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>>;
+    /// The script of that node, if its instance boots from a volume; or why there is none now.
+    fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
 }
 
 /// What is fetched.
@@ -337,7 +339,12 @@ impl Files {
             .map(|mac| mac.to_ascii_lowercase().replace('-', ":").into())
             .collect();
         let Some(attempt) = self.attempts.find_by_macs(&macs).await else {
-            return Ok(text(NOTHING_TO_BOOT));
+            return match self.attempts.volume_script(&macs).await {
+                None => Ok(text(NOTHING_TO_BOOT)),
+                Some(Ok(script)) => Ok(text(script)),
+                // The first script asks again.
+                Some(Err(why)) => Err(Refusal(StatusCode::SERVICE_UNAVAILABLE, why)),
+            };
         };
         let folder = format!("{}/{}", attempt.node, attempt.key);
         let script = Boots::script(&folder, &attempt.parameters)?;

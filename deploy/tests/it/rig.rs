@@ -161,6 +161,10 @@ impl Serving {
 struct One(Attempt);
 
 impl Attempts for One {
+    fn volume_script(&self, _: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
+        Box::pin(async { None })
+    }
+
     fn find(&self, node: NodeId, key: &str) -> BoxFuture<'_, Option<Attempt>> {
         let found = node == self.0.node && key == &*self.0.key;
         Box::pin(async move { found.then(|| self.0.clone()) })

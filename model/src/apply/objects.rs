@@ -226,6 +226,14 @@ impl Entry<'_> {
         }
     }
 
+    /// The same for its volumes, which the next instance must not get (Ironic `deploy_utils.py`, `tear_down_storage_configuration`).
+    pub(super) fn forget_volumes(&mut self, node: NodeId) {
+        let targets = self.state.objects().of_node(node, Kind::VolumeTarget, None);
+        for id in targets.map(|target| target.id).collect::<Vec<_>>() {
+            self.remove_object(Kind::VolumeTarget, id);
+        }
+    }
+
     fn found(&self, kind: Kind, id: Uuid) -> Result<&Arc<Object>, Refusal> {
         self.state.objects().get(kind, id).ok_or_else(|| {
             Refusal::Rule(Refused::new(

@@ -4,7 +4,7 @@ use super::Slot;
 use crate::driver::python::is_truthy;
 use crate::driver::{DriverInfoError, ipmi, redfish};
 use crate::node::boot::wants_secure_boot;
-use crate::node::ramdisk::own_medium;
+use crate::node::ramdisk::{boots_from_volume, own_medium};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use uuid::Uuid;
@@ -20,9 +20,23 @@ pub struct Provided {
     pub images: bool,
     /// A network service (Neutron) that connects machines.
     pub networks: bool,
+    /// A login at the block storage service (Cinder).
+    pub volumes: bool,
 }
 
 impl Provided {
+    /// Whether Neutron connects this machine.
+    #[must_use]
+    pub fn has_networks(self, node: &NodeRecord) -> bool {
+        self.networks && matches!(&*node.interfaces.network, "flat" | "neutron")
+    }
+
+    /// Whether Cinder gives this machine its volumes.
+    #[must_use]
+    pub fn has_volumes(self, node: &NodeRecord) -> bool {
+        self.volumes && &*node.interfaces.storage == "cinder"
+    }
+
     /// Whether machines can boot the deploy agent.
     #[must_use]
     pub const fn has_agent(self) -> bool {
@@ -81,6 +95,9 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => ramdisk(node, provided),
         // They boot what the boot interface can boot.
         (Slot::Inspect | Slot::Rescue, "agent") => validate(node, Slot::Boot, provided),
+        // Its volumes are records of their own: `object::volume::check` judges them.
+        (Slot::Deploy, _) if boots_from_volume(node) => Validation::Good,
+        (Slot::Storage, _) if node.interfaces.has_volumes() => Validation::Good,
         (Slot::Deploy, "direct" | "autodetect") => image(node, provided),
         (Slot::Deploy, "ramdisk") => live_medium(node),
         (Slot::Deploy, name) if OTHER_DEPLOYS.contains(&name) => Validation::Bad(

@@ -55,9 +55,12 @@ pub enum AgentCall {
     },
     /// Write what is in memory to the disks, and make the written disk bootable.
     FinishDisk,
-    /// Connect the machine to other networks, while it is off.
+    /// Connect the machine to other networks, and to the volumes of its instance.
     #[serde(serialize_with = "Since::<2>::variant")]
     Connect(Network),
+    /// Tell in which physical networks this VIF can be used. It changes nothing.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    FindVif(Box<str>),
 }
 
 /// To whose networks a machine is connected.
@@ -83,6 +86,7 @@ impl AgentCall {
             Self::RunStep { .. } => "run step in the agent",
             Self::FinishDisk => "make the disk bootable",
             Self::Connect(_) => "connect to networks",
+            Self::FindVif(_) => "look up a VIF",
         }
     }
 }
@@ -104,4 +108,18 @@ pub struct AgentFailure {
     pub text: Box<str>,
     /// To ask again would end the same way.
     pub is_final: bool,
+}
+
+impl AgentFailure {
+    /// Another attempt may succeed.
+    pub fn later(text: impl Into<Box<str>>) -> Self {
+        let (text, is_final) = (text.into(), false);
+        Self { text, is_final }
+    }
+
+    /// Another attempt would end the same way.
+    pub fn never(text: impl Into<Box<str>>) -> Self {
+        let (text, is_final) = (text.into(), true);
+        Self { text, is_final }
+    }
 }

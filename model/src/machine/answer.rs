@@ -38,6 +38,9 @@ pub enum Answer {
     /// To `ReadResource`: what the BMC answered; empty if it has no such resource.
     #[serde(serialize_with = "Since::<2>::variant")]
     Resource(Json),
+    /// To `Agent`, with `FindVif`.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    PhysicalNetworks(Vec<Box<str>>),
 }
 
 /// What a read of the power state tells.

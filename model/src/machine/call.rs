@@ -67,10 +67,10 @@ impl Call {
     /// Whether it may leave only while the lease on the node holds.
     #[must_use]
     pub const fn needs_lease(&self) -> bool {
-        matches!(
-            self,
-            Self::Send { .. } | Self::EndSession(_) | Self::Agent(_)
-        )
+        match self {
+            Self::Agent(call) => !matches!(call, AgentCall::FindVif(_)),
+            _ => matches!(self, Self::Send { .. } | Self::EndSession(_)),
+        }
     }
 
     /// Whether its time says nothing about the network, and it is given as much as a command: it may wait for the machine,

@@ -7,6 +7,7 @@ use super::power::{Caller, PowerRequest};
 use super::provision::Verb;
 use crate::command::Session;
 use crate::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId, WallMs};
+use crate::level::Since;
 use crate::machine::{BmcCommand, BmcSession, PowerAction};
 use serde::{Deserialize, Serialize};
 
@@ -81,6 +82,20 @@ pub enum IntentKind {
     },
     /// A single command to the machine's BMC that is no power change.
     Command(BmcCommand),
+    /// A change of the machine's networks and volumes alone.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Connect(Rewiring),
+}
+
+/// Why a machine is connected anew outside of provision work.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Rewiring {
+    /// Work has failed or was aborted, and may have left it anywhere.
+    CleanUp,
+    /// Its instance has got another VIF.
+    Attach,
+    /// Its instance is to lose this VIF.
+    Detach(Box<str>),
 }
 
 impl IntentKind {
@@ -106,6 +121,9 @@ impl IntentKind {
                     "provision action"
                 }
             },
+            Self::Connect(Rewiring::CleanUp) => "cleaning up networks and volumes",
+            Self::Connect(Rewiring::Attach) => "attach vif",
+            Self::Connect(Rewiring::Detach(_)) => "detach vif",
             Self::Command(command) => match command {
                 BmcCommand::Power(PowerAction::Nmi) => "inject nmi",
                 BmcCommand::SetBootDevice(_) => "setting boot device",

@@ -136,6 +136,8 @@ impl ReadError {
     pub const fn status(&self) -> u16 {
         match self {
             Self::Bmc(BmcError::Unsupported { .. }) => 400,
+            Self::Agent(failure) if failure.is_final => 400,
+            Self::Agent(_) => 503,
             _ => 500,
         }
     }

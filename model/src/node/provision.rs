@@ -378,6 +378,15 @@ impl ProvisionState {
         )
     }
 
+    /// Whether the machine belongs to an instance that was deployed, and no work on it is under way.
+    #[must_use]
+    pub const fn is_deployed(self) -> bool {
+        matches!(
+            self,
+            Active | Rescue | RescueFailed | UnrescueFailed | ServiceFailed
+        )
+    }
+
     /// States in which the last work failed.
     #[must_use]
     pub const fn is_failed(self) -> bool {

@@ -56,6 +56,16 @@ impl BootWay {
     }
 }
 
+/// Whether the instance is on a volume that iPXE boots, so that no image is written (Ironic `storage/cinder.py`,
+/// `should_write_image`).
+#[must_use]
+pub fn boots_from_volume(node: &NodeRecord) -> bool {
+    node.interfaces.has_volumes()
+        && matches!(&*node.interfaces.deploy, "direct" | "autodetect")
+        && BootWay::of(node) == Some(BootWay::Network)
+        && !node.instance_info.to_map().contains_key("image_source")
+}
+
 /// The ISO image with the deploy agent that the operator has made for this node (`driver_info/deploy_iso`); its kernel parameters
 /// name the address of the API. Only a virtual drive can have it.
 #[must_use]

@@ -65,6 +65,14 @@ pub struct Interfaces {
     pub vendor: Box<str>,
 }
 
+impl Interfaces {
+    /// Whether the volume targets of the node are for its instance to use.
+    #[must_use]
+    pub fn has_volumes(&self) -> bool {
+        matches!(&*self.storage, "cinder" | "external")
+    }
+}
+
 /// API requests for work that a node remembers at most. A request is repeated by the conductor that carries it, within
 /// seconds and with the same id, when the owner vanished before it answered. As many others may have been carried out
 /// meanwhile as may wait for the lock (`node::core::QUEUE_MAX`). Once nothing was asked for a while they are forgotten, so

@@ -12,6 +12,7 @@ pub mod rules;
 pub mod runbook;
 mod store;
 pub mod vif;
+pub mod volume;
 pub mod wishes;
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ pub mod peer;
 pub mod power;
 pub mod service;
 pub mod vital;
+pub mod volume;
 
 use std::future::Future;
 use std::pin::Pin;

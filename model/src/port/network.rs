@@ -2,15 +2,16 @@
 //! (Neutron), which changes the switch ports.
 
 use super::BoxFuture;
+use super::service::Tenant;
 use crate::ids::NodeId;
 use crate::json::Json;
 use crate::machine::AgentFailure;
 
 /// A network card of a machine, or several that work as one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {
-    /// Its MAC address.
-    pub address: Box<str>,
+    /// Its MAC address. A group may have none, and takes that of its VIF then.
+    pub address: Option<Box<str>>,
     /// The switch ports that it is connected to (`local_link_connection`).
     pub links: Vec<Json>,
     /// How several work together (`local_group_information`).
@@ -30,6 +31,28 @@ pub struct RamdiskNetwork {
     pub cards: Vec<Card>,
 }
 
+/// A virtual interface of an instance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Vif {
+    /// Its id in the network service.
+    pub id: Box<str>,
+    /// The card that it uses.
+    pub card: Card,
+    /// Whether the machine is to be in its network now.
+    pub is_wanted: bool,
+}
+
+/// What DHCP tells a machine that boots from the network.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NetworkBoot {
+    /// The URL of the first iPXE script.
+    pub script: Box<str>,
+    /// Where firmware without iPXE gets it: a host without brackets.
+    pub tftp_server: Box<str>,
+    /// The file there.
+    pub loader: Box<str>,
+}
+
 /// Where a machine is to be connected, whatever was before.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Connection {
@@ -37,14 +60,25 @@ pub struct Connection {
     pub node: NodeId,
     /// The network of its ramdisk.
     pub ramdisk: Option<RamdiskNetwork>,
-    /// The virtual interfaces of its instance, each with the card that it uses.
-    pub vifs: Vec<(Box<str>, Card)>,
-    /// Whether the instance is to be in its networks.
-    pub has_instance: bool,
+    /// The virtual interfaces of its instance.
+    pub vifs: Vec<Vif>,
+    /// Whether it also leaves networks that no record names (any more).
+    pub leaves_all: bool,
+    /// How it boots there, if it does so from the network.
+    pub boot: Option<NetworkBoot>,
+    /// Whether it counts as connected only once the service says that the switch is set.
+    pub awaits_switch: bool,
 }
 
-/// A service that connects machines.
+/// A service that connects machines. Each call ends within a bounded time.
 pub trait Networks: Send + Sync {
-    /// Makes it so; what is so already is left alone. Ends within a bounded time.
+    /// Makes it so; what is so already is left alone.
     fn connect(&self, wish: Connection) -> BoxFuture<'_, Result<(), AgentFailure>>;
+
+    /// The physical networks in which a VIF can be used; none if any will do. Fails if it is not for this tenant.
+    fn find_vif(
+        &self,
+        vif: Box<str>,
+        tenant: Tenant,
+    ) -> BoxFuture<'_, Result<Vec<Box<str>>, AgentFailure>>;
 }

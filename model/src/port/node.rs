@@ -4,8 +4,10 @@
 use super::BoxFuture;
 use crate::ids::{ConductorId, NodeId, RequestId, WallMs};
 use crate::json::Json;
+use crate::level::Since;
 use crate::machine::{Answer, BmcCommand, Call};
 use crate::node::edit::Refused;
+use crate::node::intent::Rewiring;
 pub use crate::node::power::Caller;
 use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
@@ -44,6 +46,9 @@ pub enum NodeRequest {
     /// Something was seen of the machine while it boots or is written to, such as `10.0.0.5 fetched the image: 40 %`. It replaces
     /// what was told before with the same words in front of the colon.
     Seen(Box<str>),
+    /// Connect a running instance to the networks of its VIFs.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Connect(Rewiring),
 }
 
 /// The owner's answer to a request.

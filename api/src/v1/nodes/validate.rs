@@ -8,12 +8,14 @@ use crate::http::reply::Reply;
 use crate::options::ApiOptions;
 use baton_model::hardware::{Slot, Validation, validate};
 use baton_model::node::record::NodeRecord;
+use baton_model::object::volume;
+use baton_model::state::ClusterState;
 
 /// By path.
 pub(crate) async fn by_path(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = cluster.node(&call).await?;
-    Ok(report(&node, &cluster.options()))
+    Ok(report(&cluster.state(), &node, &cluster.options()))
 }
 
 /// By `?node=`.
@@ -25,10 +27,11 @@ pub(crate) async fn by_query(cluster: Handle, call: Call) -> Result<Reply, ApiEr
         .ok_or_else(|| ApiError::bad("Missing mandatory parameter: node"))?;
     cluster.fresh().await?;
     let options = cluster.options();
-    Ok(report(find_node(&cluster.state(), &call, ident)?, &options))
+    let state = cluster.state();
+    Ok(report(&state, find_node(&state, &call, ident)?, &options))
 }
 
-fn report(node: &NodeRecord, options: &ApiOptions) -> Reply {
+fn report(state: &ClusterState, node: &NodeRecord, options: &ApiOptions) -> Reply {
     let mut out = Out::with_capacity(1024);
     out.raw("{");
     let slots = Slot::ALL.into_iter().filter(|slot| *slot != Slot::Vendor);
@@ -39,7 +42,12 @@ fn report(node: &NodeRecord, options: &ApiOptions) -> Reply {
         out.str(slot.as_str());
         let name = slot.of(&node.interfaces);
         let verdict = if name.is_empty() || options.enabled.allows(slot, name) {
-            validate(node, slot, options.provided)
+            match slot {
+                Slot::Deploy if let Err(why) = volume::check(state, node, options.provided) => {
+                    Validation::Bad(why.into())
+                }
+                _ => validate(node, slot, options.provided),
+            }
         } else {
             let slot = slot.as_str();
             Validation::Bad(format!(

@@ -7,12 +7,13 @@ use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
 use crate::http::reply::Reply;
 use baton_model::command::Command;
-use baton_model::machine::{self, AgentCall, Network};
+use baton_model::machine::{self, AgentCall, Answer};
 use baton_model::node::boot::unsupported;
-use baton_model::node::provision::ProvisionState;
+use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::vif::{places, vif_of, with_vif};
 use baton_model::object::{Kind, Object, ObjectCommand};
+use baton_model::port::node::NodeRequest;
 use baton_model::state::ClusterState;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -39,6 +40,7 @@ struct Place<'a> {
     group: Option<Uuid>,
     /// A port that machines can boot from.
     has_pxe: bool,
+    physical_network: Option<Box<str>>,
 }
 
 impl<'a> Place<'a> {
@@ -50,17 +52,22 @@ impl<'a> Place<'a> {
             vif: vif_of(port),
             group: group.and_then(parse_uuid),
             has_pxe: body.get("pxe_enabled") != Some(&Value::Bool(false)),
+            physical_network: body
+                .get("physical_network")
+                .and_then(Value::as_str)
+                .map(Into::into),
         }
     }
 }
 
-/// The port or port group that a VIF gets: the one that was asked for, or a free one. Groups come first, then ports for PXE (Ironic
-/// `drivers/modules/network/common.py`, `get_free_port_like_object`).
+/// The port or port group that a VIF gets: the one that was asked for, or a free one. Those in its `physical` networks come first, then groups,
+/// then ports for PXE (Ironic `drivers/modules/network/common.py`, `get_free_port_like_object`).
 fn free_place(
     state: &ClusterState,
     node: &NodeRecord,
     vif: &str,
     wanted: Option<(Kind, Uuid)>,
+    physical: &[Box<str>],
 ) -> Result<Arc<Object>, ApiError> {
     let all: Vec<Place<'_>> = places(state, node.id).map(Place::of).collect();
     if let Some(place) = all.iter().find(|place| place.vif.as_deref() == Some(vif)) {
@@ -85,13 +92,30 @@ fn free_place(
         };
         fits && place.vif.is_none() && wanted.is_none_or(|wanted| wanted == (kind, id))
     };
+    // Whether it is in one of them; `None` if that is not known. A group is where its ports are.
+    let reaches = |place: &Place<'_>| {
+        let of_ports = || members(place.port.id).find_map(|port| port.physical_network.as_ref());
+        let own = place.physical_network.as_ref().or_else(of_ports)?;
+        (!physical.is_empty()).then(|| physical.contains(own))
+    };
     let first = all
         .iter()
         .filter(is_free)
-        .min_by_key(|place| (place.port.kind != Kind::Portgroup, !place.has_pxe));
+        .filter(|place| reaches(place) != Some(false))
+        .min_by_key(|place| {
+            (
+                reaches(place).is_none(),
+                place.port.kind != Kind::Portgroup,
+                !place.has_pxe,
+            )
+        });
     first.map(|place| Arc::clone(place.port)).ok_or_else(|| {
+        let within = match physical {
+            [] => String::new(),
+            names => format!(" in the physical network {}", names.join(" or ")),
+        };
         ApiError::bad(format!(
-            "Unable to attach VIF {vif}, not enough free physical ports. Create a port of node {} for each network card.",
+            "Unable to attach VIF {vif}, not enough free physical ports{within}. Create a port of node {} for each network card.",
             node.id
         ))
     })
@@ -106,6 +130,36 @@ fn bound(port: &Object, vif: Option<&str>) -> Change {
             expect: port.revision,
         }),
     }
+}
+
+/// Where Neutron has the network of a VIF.
+async fn physical_networks(
+    cluster: &Handle,
+    call: &Call,
+    node: &NodeRecord,
+    vif: &str,
+) -> Result<Vec<Box<str>>, ApiError> {
+    if !cluster.options().provided.has_networks(node) {
+        return Ok(Vec::new());
+    }
+    let question = machine::Call::Agent(AgentCall::FindVif(vif.into()));
+    match cluster.ask(call, node, question).await? {
+        Answer::PhysicalNetworks(names) => Ok(names),
+        _ => Err(ApiError::unexpected_reply()),
+    }
+}
+
+/// Changes the networks of an instance that runs already.
+async fn rewire(
+    cluster: &Handle,
+    call: &Call,
+    node: &NodeRecord,
+    why: Rewiring,
+) -> Result<(), ApiError> {
+    if !(node.provision_state.is_deployed() && cluster.options().provided.has_networks(node)) {
+        return Ok(());
+    }
+    cluster.work(call, node, NodeRequest::Connect(why)).await
 }
 
 /// `POST …/vifs`.
@@ -148,18 +202,17 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
             };
             let wanted = chosen(Kind::Port, "port_uuid")
                 .or_else(|| chosen(Kind::Portgroup, "portgroup_uuid"));
+            let physical = physical_networks(&cluster, &call, &node, vif).await?;
             cluster
                 .change(format!("ports of node {}", node.id), || {
-                    let port = free_place(&cluster.state(), &node, vif, wanted)?;
+                    let port = free_place(&cluster.state(), &node, vif, wanted, &physical)?;
                     Ok(Some(bound(&port, Some(vif))))
                 })
                 .await?;
-            if node.provision_state == ProvisionState::Active && cluster.options().provided.networks
-            {
-                let connect = AgentCall::Connect(Network::Instance);
-                cluster
-                    .ask(&call, &node, machine::Call::Agent(connect))
-                    .await?;
+            if let Err(error) = rewire(&cluster, &call, &node, Rewiring::Attach).await {
+                // It stays in the record for as long as it may be bound.
+                drop(remove(&cluster, &call, &node, vif).await);
+                return Err(error);
             }
             Ok(Reply::done(None))
         }
@@ -173,7 +226,18 @@ pub(crate) async fn detach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     if &*node.interfaces.network == "noop" {
         return Ok(Reply::done(None));
     }
-    let vif = call.segment(1);
+    remove(&cluster, &call, &node, call.segment(1)).await?;
+    Ok(Reply::done(None))
+}
+
+/// Takes the machine out of the network of a VIF, and then the VIF out of the record.
+async fn remove(
+    cluster: &Handle,
+    call: &Call,
+    node: &NodeRecord,
+    vif: &str,
+) -> Result<(), ApiError> {
+    rewire(cluster, call, node, Rewiring::Detach(vif.into())).await?;
     cluster
         .change(format!("ports of node {}", node.id), || {
             let state = cluster.state();
@@ -188,5 +252,5 @@ pub(crate) async fn detach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
             Ok(Some(bound(port, None)))
         })
         .await?;
-    Ok(Reply::done(None))
+    Ok(())
 }

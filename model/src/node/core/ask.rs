@@ -4,7 +4,7 @@ use super::{Asker, Context, Effect, NodeCore, QUEUE_MAX, ReadError};
 use crate::command::NodeChange;
 use crate::hardware::PowerDriver;
 use crate::ids::Ticket;
-use crate::machine::{AgentCall, Answer, Call, Network};
+use crate::machine::{AgentCall, Answer, Call};
 use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
 use crate::node::{bios, boot};
@@ -41,8 +41,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         Call::ReadInventory => only_redfish("inspect"),
         Call::ReadSubscriptions => only_redfish("get_all_subscriptions"),
         Call::ReadResource(_) => only_redfish("get_resource"),
-        // An instance that runs already has got another virtual interface.
-        Call::Agent(AgentCall::Connect(Network::Instance)) => Ok(()),
+        Call::Agent(AgentCall::FindVif(_)) => Ok(()),
         Call::ReadPower
         | Call::Identify
         | Call::Send { .. }

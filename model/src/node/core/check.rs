@@ -35,7 +35,7 @@ pub fn check_request(
             caller: Caller::Relative,
             ..
         } if node.maintenance => return Err(parent_in_maintenance(node.id)),
-        NodeRequest::Power { .. } | NodeRequest::Command(_) => {}
+        NodeRequest::Power { .. } | NodeRequest::Command(_) | NodeRequest::Connect(_) => {}
     }
     match work::of_request(node, request) {
         Some((_, work)) => work.check(node, rules),

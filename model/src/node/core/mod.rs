@@ -8,6 +8,7 @@
 mod agent;
 mod ask;
 mod check;
+mod connect;
 mod lock;
 mod login;
 mod proposed;
@@ -134,6 +135,8 @@ pub struct NodeCore {
     due: Mono,
     /// Before this nothing new is begun: the log or the pool had no room.
     hold_until: Mono,
+    /// Before this no clean-up of networks and volumes is tried again.
+    clean_up_at: Mono,
     /// When the lock was asked for that is, or was last, being taken.
     lock_wanted: Mono,
     /// When the last request was carried out, as far as this owner knows.
@@ -194,6 +197,7 @@ impl NodeCore {
             contact: Contact::default(),
             due: Mono(context.now.0.saturating_add(draw % millis)),
             hold_until: Mono(0),
+            clean_up_at: context.now,
             lock_wanted: context.now,
             last_request: context.now,
             queue: VecDeque::new(),
@@ -246,6 +250,7 @@ impl NodeCore {
             }
         }
         self.look(context, &mut out);
+        self.owe_clean_up(context, &mut out);
         self.timeline.note(context.wall, &out);
         out.push(Effect::WakeAt(self.next_wake(context)));
         out
@@ -620,6 +625,7 @@ impl NodeCore {
         }
         if self.left_over(context, out)
             || self.serve_waiting(context, out)
+            || self.clean_up(context, out)
             || self.end_of_patience(context, out)
             || self.record_login(out)
             || self.record_learnt(out)
@@ -639,10 +645,13 @@ impl NodeCore {
             // after the cluster does, and nothing about the node changes then.
             Phase::Idle if !context.is_owner => context.now + RETRY_AFTER,
             Phase::Idle if self.record.intent.is_some() => context.now + IDLE,
-            Phase::Idle => match self.patience_ends(context.knobs) {
-                Some((at, _)) => self.due.min(at),
-                None => self.due,
-            },
+            Phase::Idle => {
+                let patience = self.patience_ends(context.knobs).map(|(at, _)| at);
+                patience
+                    .into_iter()
+                    .chain(self.clean_up_due())
+                    .fold(self.due, Mono::min)
+            }
             Phase::Confirming { at, .. } | Phase::Looking { until: at, .. } => *at,
             // The answer wakes the core; the timer only guards against an answer that never comes.
             Phase::Reading { .. } | Phase::Proposing { .. } => context.now + IDLE,

@@ -69,10 +69,14 @@ impl NodeCore {
             NodeRequest::Heartbeat(heartbeat) => self.on_heartbeat(context, asker, &heartbeat, out),
             NodeRequest::Seen(what) => {
                 self.timeline.see(context.wall, what);
+                self.look_at_networks(context, out);
                 let answer = Ok(NodeAnswer::Accepted);
                 out.push(Effect::Answer { asker, answer });
             }
-            NodeRequest::Power { .. } | NodeRequest::Provision { .. } | NodeRequest::Command(_) => {
+            NodeRequest::Power { .. }
+            | NodeRequest::Provision { .. }
+            | NodeRequest::Command(_)
+            | NodeRequest::Connect(_) => {
                 if self.record.requests.contains(&id) {
                     // Its answer was lost on the way; the work was, or is, under way.
                     let answer = Ok(NodeAnswer::Accepted);

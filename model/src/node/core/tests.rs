@@ -3,6 +3,7 @@
 mod asked;
 mod bios;
 mod boot;
+mod connect;
 mod credentials;
 mod deployment;
 mod fencing;

@@ -10,7 +10,7 @@ use crate::ids::NodeId;
 use crate::json::Json;
 use crate::node::bios;
 use crate::node::power::PowerRequest;
-use crate::node::ramdisk::Ramdisk;
+use crate::node::ramdisk::{Ramdisk, boots_from_volume};
 use crate::node::record::NodeRecord;
 use crate::object::Kind as ObjectKind;
 use serde_json::Value;
@@ -70,7 +70,7 @@ const MANUAL: &[Flow] = &[Flow::Clean, Flow::Deploy, Flow::Service];
 /// Steps of the fake interfaces (Ironic `drivers/modules/fake.py`), and those that need no agent (Ironic `redfish/bios.py`).
 pub(super) const ALL: &[Known] = &[
     fake("deploy", "deploy", &[Flow::Deploy], 100),
-    // Ironic `agent.py`. Its `switch_to_tenant_network` (30) has nothing to do without Neutron.
+    // Ironic `agent.py`. Its `switch_to_tenant_network` (30) is a part of `tear_down_agent` here.
     direct("deploy", 100, Kind::Ramdisk),
     direct("write_image", 80, Kind::Agent),
     direct("prepare_instance_boot", 60, Kind::FinishDisk),
@@ -114,6 +114,8 @@ pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
     let interfaces = &node.interfaces;
     match kind {
         "bios" => &interfaces.bios,
+        // Neither writes to a disk.
+        "deploy" if boots_from_volume(node) => "ramdisk",
         // Images of whole disks are all that it could find.
         "deploy" if &*interfaces.deploy == "autodetect" => "direct",
         "deploy" => &interfaces.deploy,

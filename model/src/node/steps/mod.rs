@@ -73,7 +73,7 @@ pub enum Kind {
     Bios(BiosChange),
     /// Boots the ramdisk with the deploy agent.
     Ramdisk,
-    /// Boots the medium that the instance consists of, now and from now on.
+    /// Boots the medium or the volume that the instance consists of, now and from now on.
     LiveMedium,
     /// Something that the deploy agent does.
     Agent,

@@ -3,14 +3,14 @@
 
 use super::{LockEntry, Next, NodeView, Rules, Step, by};
 use crate::command::NodeChange;
-use crate::hardware::{PowerDriver, Slot, Validation, validate};
+use crate::hardware::{PowerDriver, Provided, Slot, Validation, validate};
 use crate::json::Json;
 use crate::machine::{AgentCall, BmcCommand, BootDevice, BootOrder, Call, Network, PowerAction};
 use crate::node::boot;
 use crate::node::edit::Refused;
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
-use crate::node::ramdisk::{BOOTS_MAX, BootWay, Ramdisk, own_medium};
+use crate::node::ramdisk::{BOOTS_MAX, BootWay, Ramdisk, boots_from_volume, own_medium};
 use crate::node::record::NodeRecord;
 use crate::node::steps::forget_ramdisk;
 use serde_json::Value;
@@ -110,11 +110,15 @@ pub(super) fn begin_boot(view: NodeView<'_>, boots: u32, mut changes: Vec<NodeCh
     Next::Note(changes)
 }
 
-/// Connects the machine to other networks, while it is off; `None` where nobody changes its switch ports.
+/// Whether baton has the networks or the volumes of this machine changed.
+pub(super) fn is_connected(node: &NodeRecord, provided: Provided) -> bool {
+    provided.has_networks(node) || provided.has_volumes(node)
+}
+
+/// Connects the machine to other networks and volumes; `None` where nobody changes them.
 pub(super) fn connect(view: NodeView<'_>, network: Network) -> Option<Step> {
-    let is_ours = matches!(&*view.node.interfaces.network, "flat" | "neutron")
-        && view.context.knobs.provided.networks;
-    is_ours.then(|| ask(view, AgentCall::Connect(network)))
+    is_connected(view.node, view.context.knobs.provided)
+        .then(|| ask(view, AgentCall::Connect(network)))
 }
 
 /// Has the machine boot the ramdisk.
@@ -175,16 +179,21 @@ fn restart(
     all
 }
 
-/// Has the machine boot the medium that its instance consists of, now and from now on; `None` if it consists of none.
+/// Has the machine boot the medium or the volume that its instance consists of, now and from now on; `None` if it is on a local disk.
 pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Step>> {
     let node = view.node;
-    let info = node.instance_info.to_map();
-    let url = info.get("boot_iso").and_then(Value::as_str);
-    let url = url.filter(|_| &*node.interfaces.deploy == "ramdisk")?;
-    let order = boot_from(node, BootDevice::Cdrom, true).map(Step::Send);
+    let (device, medium) = if boots_from_volume(node) {
+        (BootDevice::Pxe, None)
+    } else {
+        let info = node.instance_info.to_map();
+        let url = info.get("boot_iso").and_then(Value::as_str);
+        let url = url.filter(|_| &*node.interfaces.deploy == "ramdisk")?;
+        (BootDevice::Cdrom, Some(url.to_owned()))
+    };
+    let order = boot_from(node, device, true).map(Step::Send);
     let network = connect(view, Network::Instance);
     let settings = network.into_iter().chain(firmware(node, true)).collect();
-    Some(restart(view, settings, Some(url.to_owned()), order))
+    Some(restart(view, settings, medium, order))
 }
 
 /// Switches the machine, and waits until it has done so.

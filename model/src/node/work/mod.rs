@@ -10,6 +10,7 @@
 mod adopt;
 mod agent;
 mod command;
+mod connect;
 mod contact;
 mod engine;
 mod inspect;
@@ -21,6 +22,7 @@ mod steps;
 mod tear_down;
 mod verify;
 
+pub(super) use connect::{Connect, needs_clean_up, owe_clean_up};
 pub(super) use contact::Contact;
 pub use engine::can_be_handed_over;
 pub(super) use engine::{Hands, RETRY_AFTER, Turn, Work, WorkEvent};
@@ -155,6 +157,7 @@ fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKin
             caller,
         } => Some(Arc::new(power::Power::new(*request, *timeout_s, *caller))),
         IntentKind::Command(command) => Some(Arc::new(command::OneCommand(command.clone()))),
+        IntentKind::Connect(why) => Some(Arc::new(Connect(why.clone()))),
         IntentKind::Provision { .. } => in_state(state, None),
     }
 }
@@ -175,6 +178,7 @@ pub(super) fn of_request(
             caller: Some(*caller),
         },
         NodeRequest::Command(command) => IntentKind::Command(command.clone()),
+        NodeRequest::Connect(why) => IntentKind::Connect(why.clone()),
         NodeRequest::Provision { verb, arguments } => {
             let mut state = node.provision_state.after(*verb)?;
             if *verb == Verb::Unhold {

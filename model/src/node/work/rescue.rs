@@ -71,7 +71,15 @@ impl WorkKind for Rescue {
                 // Once the agent has the password it does not answer any more.
                 let is_set = view.taken_over && agent::was_ended(view);
                 let login = (!is_set).then(|| agent::ask(view, AgentCall::Rescue));
-                Next::Do(login.into_iter().chain(agent::eject(view.node)).collect())
+                // Its user logs in from his own network.
+                let home = agent::connect(view, Network::Instance);
+                Next::Do(
+                    login
+                        .into_iter()
+                        .chain(agent::eject(view.node))
+                        .chain(home)
+                        .collect(),
+                )
             })
         }
     }

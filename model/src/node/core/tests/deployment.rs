@@ -71,6 +71,7 @@ impl Agent {
                 return Err(ReadError::Agent(AgentFailure { text, is_final }));
             }
             AgentCall::Connect(network) => self.connected.push(*network),
+            AgentCall::FindVif(_) => {}
             AgentCall::ReadInventory => {
                 return Ok(Answer::Inventory(Box::new(Inventory {
                     memory_mb: Some(4096),
@@ -730,70 +731,4 @@ fn a_deployment_without_an_image_is_refused_at_once() {
     let refused = world.refused(Verb::Deploy, json!({}));
     assert_eq!(refused.status, 400);
     assert!(refused.text.contains("image_source"), "{}", refused.text);
-}
-
-/// A machine that Neutron connects.
-fn connected(world: &mut World) {
-    world.knobs.provided.networks = true;
-}
-
-#[test]
-fn a_machine_is_in_the_network_of_its_ramdisk_then_of_its_instance_and_then_in_none() {
-    let mut world = World::deployable(|node| node.interfaces.network = "neutron".into());
-    connected(&mut world);
-    assert_eq!(
-        world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
-    );
-    world.advance(Duration::from_secs(5));
-    assert_eq!(world.agent.connected, [Network::Ramdisk]);
-    world.agent_calls();
-    world.advance(STEP + Duration::from_secs(15));
-    assert_eq!(
-        world.state(),
-        ProvisionState::Active,
-        "{}",
-        world.last_error()
-    );
-    assert_eq!(world.agent.connected, [Network::Ramdisk, Network::Instance]);
-    // What is connected is off: nobody sees two networks at once.
-    world.knobs.automated_clean = false;
-    assert_eq!(
-        world.verb(Verb::Delete, json!({})),
-        Ok(NodeAnswer::Accepted)
-    );
-    world.advance(Duration::from_secs(30));
-    assert_eq!(
-        world.state(),
-        ProvisionState::Available,
-        "{}",
-        world.last_error()
-    );
-    assert_eq!(world.agent.connected.last(), Some(&Network::Nothing));
-    assert_eq!(world.record().power_state, Some(PowerState::Off));
-}
-
-#[test]
-fn while_the_network_service_is_away_a_deployment_waits_and_says_for_what() {
-    let mut world = World::deployable(|node| node.interfaces.network = "flat".into());
-    connected(&mut world);
-    world.agent.away_until = world.now + Duration::from_secs(300);
-    assert_eq!(
-        world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
-    );
-    world.advance(Duration::from_secs(60));
-    assert_eq!(world.agent.connected, []);
-    let waits = world.core.live(world.now).waiting_for.unwrap_or_default();
-    assert!(waits.contains("Neutron: connection refused"), "{waits}");
-    // Another conductor waits on, and nothing is done twice.
-    world.rebuild();
-    world.advance(Duration::from_secs(300));
-    assert_eq!(
-        world.state(),
-        ProvisionState::WaitCallBack,
-        "{}",
-        world.last_error()
-    );
-    assert_eq!(world.agent.connected, [Network::Ramdisk]);
 }

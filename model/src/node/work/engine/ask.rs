@@ -18,6 +18,9 @@ const POLL_MAX: Duration = Duration::from_secs(2);
 /// The longest time between two other questions: a table of settings is a large thing to read.
 const ASK_MAX: Duration = Duration::from_secs(10);
 
+/// The least time between two attempts to connect a machine. Each is several requests to a service that all machines share.
+const CONNECT_AGAIN: Duration = Duration::from_secs(2);
+
 /// How long to wait until the next poll, when one that took `took` (the wait for its turn included) came back `waited`
 /// after the command. An eightieth of the wait: an edge is seen at most 40 ms late if the machine took three seconds, and a
 /// minute costs at most 370 polls. Twice the answer's own time: a slow BMC spends no more than a third of its time on polls, and
@@ -96,6 +99,17 @@ impl Poll {
 }
 
 impl Work {
+    /// Whether it waits for the machine to be connected.
+    pub(in crate::node) const fn connects(&self) -> bool {
+        matches!(
+            self.doing,
+            Doing::Asking {
+                call: Call::Agent(AgentCall::Connect(_)),
+                ..
+            }
+        )
+    }
+
     /// Asks a question for the first time. A reading that was just made serves as well, and so does one that is under way.
     pub(super) fn ask_first(&mut self, hands: &mut Hands<'_>) -> Turn {
         let now = hands.now();
@@ -218,11 +232,10 @@ impl Work {
             poll.until = hands.now() + poll.limit;
             return self.ask_again(what.clone(), hands);
         }
-        let (Doing::Asking { call, poll, .. }, Some(kind)) = (&self.doing, self.kind.clone())
-        else {
+        let (Doing::Asking { poll, .. }, Some(kind)) = (&self.doing, self.kind.clone()) else {
             return Turn::Wait;
         };
-        if matches!(call, Call::Agent(AgentCall::Connect(_))) {
+        if self.connects() {
             // It tells nothing of the machine.
             self.trouble = None;
             return self.advance(hands);
@@ -244,9 +257,14 @@ impl Work {
     /// The machine is not there yet.
     fn ask_again(&mut self, wrong: Box<str>, hands: &Hands<'_>) -> Turn {
         let now = hands.now();
+        let least = if self.connects() {
+            CONNECT_AGAIN
+        } else {
+            POLL_FIRST
+        };
         if let Doing::Asking { poll, why, .. } = &mut self.doing {
             *why = wrong;
-            let pause = (now.since(poll.since) / 10).clamp(POLL_FIRST, ASK_MAX);
+            let pause = (now.since(poll.since) / 10).clamp(least, ASK_MAX);
             poll.next = PollNext::At(now + pause);
         }
         Turn::Wait

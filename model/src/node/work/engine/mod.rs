@@ -78,7 +78,7 @@ pub(in crate::node) enum WorkEvent {
     Noted,
     /// The deploy agent called, and this is new.
     Called(Vec<NodeChange>),
-    /// The deploy agent called. It does so when it has finished something.
+    /// The deploy agent or the network service called. They do so when they have finished something.
     Nudged,
     /// A user wants something of it that has to be noted first.
     Marked(Vec<NodeChange>),

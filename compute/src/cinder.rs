@@ -1,0 +1,113 @@
+//! [`CinderClient`]: volumes of OpenStack's block storage service for machines.
+//!
+//! Cinder's own records say what was done: attachments that baton has made there have the UUID of the node as their instance. So any
+//! conductor can go on, and baton stores no password of theirs.
+
+use crate::login::ServiceLogin;
+use crate::rest::{Dialect, Rest, escaped, text};
+use baton_model::ids::NodeId;
+use baton_model::json::Json;
+use baton_model::machine::AgentFailure;
+use baton_model::port::BoxFuture;
+use baton_model::port::volume::{Attachments, Exports, Volumes};
+use baton_model::secret::Secret;
+use serde_json::{Value, json};
+
+/// The microversion is the one that brought `os-complete`.
+const CINDER: Dialect = Dialect {
+    name: "Cinder",
+    version: "v3",
+    microversion: Some("volume 3.44"),
+};
+
+/// See the module.
+pub struct CinderClient(Rest);
+
+impl CinderClient {
+    /// A client; it opens no connection yet.
+    #[must_use]
+    pub fn new(login: ServiceLogin) -> Self {
+        Self(Rest::new(CINDER, login))
+    }
+
+    /// The attachments that baton has made for a machine.
+    async fn attachments(&self, node: NodeId) -> Result<Vec<Value>, AgentFailure> {
+        let path = format!("attachments/detail?all_tenants=1&instance_id={node}");
+        let mut all = self.0.list(&path, "attachments").await?;
+        // Which filters Cinder heeds is up to its operator.
+        all.retain(|one| one["instance"] == node.to_string());
+        Ok(all)
+    }
+
+    async fn attach_one(&self, wish: &Attachments, id: &str) -> Result<(), AgentFailure> {
+        let missing =
+            || AgentFailure::never(format!("Cinder has no volume {id} that this node may use"));
+        let volume = self
+            .0
+            .find(&format!("volumes/{}", escaped(id)), "volume")
+            .await?;
+        let volume = volume.ok_or_else(missing)?;
+        let mut users = volume["attachments"].as_array().into_iter().flatten();
+        if users.any(|one| wish.tenant.is_instance(one["server_id"].as_str())) {
+            return Ok(());
+        }
+        // Only a login that sees other projects is told.
+        let project = volume["os-vol-tenant-attr:tenant_id"].as_str();
+        if !wish.tenant.may_use(project) {
+            return Err(missing());
+        }
+        if let status @ ("creating" | "downloading" | "detaching") = text(&volume["status"]) {
+            return Err(AgentFailure::later(format!(
+                "volume {id} is still {status} in Cinder"
+            )));
+        }
+        let asked = json!({"attachment": {
+            "volume_uuid": id, "instance_uuid": wish.node.to_string(), "connector": wish.connector.to_map(),
+        }});
+        let made = self
+            .0
+            .ask("POST", "attachments", asked, "attachment")
+            .await?;
+        let path = format!("attachments/{}/action", text(&made["id"]));
+        self.0
+            .tell("POST", &path, json!({"os-complete": null}))
+            .await
+    }
+}
+
+impl Volumes for CinderClient {
+    fn attach(&self, wish: Attachments) -> BoxFuture<'_, Result<(), AgentFailure>> {
+        Box::pin(async move {
+            let mut missing = wish.volumes.clone();
+            for one in self.attachments(wish.node).await? {
+                let wanted = missing.iter().position(|id| one["volume_id"] == **id);
+                // One that a former conductor has left half made is made anew.
+                if let Some(at) = wanted.filter(|_| one["status"] == "attached") {
+                    missing.remove(at);
+                } else {
+                    let path = format!("attachments/{}", text(&one["id"]));
+                    self.0.tell("DELETE", &path, Value::Null).await?;
+                }
+            }
+            for id in &missing {
+                self.attach_one(&wish, id).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn exports(&self, node: NodeId) -> BoxFuture<'_, Result<Exports, AgentFailure>> {
+        Box::pin(async move {
+            let export = |one: &Value| {
+                let info = Json::from_map(one["connection_info"].as_object()?);
+                Some((text(&one["volume_id"]).into(), Secret::new(info)))
+            };
+            Ok(self
+                .attachments(node)
+                .await?
+                .iter()
+                .filter_map(export)
+                .collect())
+        })
+    }
+}

@@ -1,0 +1,47 @@
+//! The DHCP options of a port by which its machine finds iPXE, and iPXE finds baton. Neutron's dnsmasq and OVN both know these tags
+//! (Ironic `common/pxe_utils.py`, `dhcp_options_for_instance`).
+
+use crate::rest::text;
+use baton_model::port::network::NetworkBoot;
+use serde_json::{Value, json};
+
+/// Name and IP version of each option that baton sets: the script, the loader, and for IPv4 three ways to name the TFTP server.
+const OPTIONS: [(&str, u8); 7] = [
+    ("tag:ipxe,67", 4),
+    ("tag:!ipxe,67", 4),
+    ("66", 4),
+    ("150", 4),
+    ("server-ip-address", 4),
+    ("tag:ipxe6,59", 6),
+    ("tag:!ipxe6,59", 6),
+];
+
+fn value(boot: &NetworkBoot, name: &str, version: u8) -> Option<String> {
+    let NetworkBoot {
+        script,
+        tftp_server,
+        loader,
+    } = boot;
+    (tftp_server.contains(':') == (version == 6)).then(|| match name {
+        "tag:ipxe,67" | "tag:ipxe6,59" => script.to_string(),
+        "tag:!ipxe,67" => loader.to_string(),
+        "tag:!ipxe6,59" => format!("tftp://[{tftp_server}]/{loader}"),
+        _ => tftp_server.to_string(),
+    })
+}
+
+/// The `extra_dhcp_opts` that a port has to be sent; a null removes one.
+pub(super) fn changes(port: &Value, boot: Option<&NetworkBoot>) -> Vec<Value> {
+    let has = || port["extra_dhcp_opts"].as_array().into_iter().flatten();
+    if boot.is_none() && !has().any(|one| text(&one["opt_value"]).ends_with("/boot.ipxe")) {
+        // What it has is its user's.
+        return Vec::new();
+    }
+    let change = |(name, version): (&str, u8)| {
+        let now = has().find(|one| one["opt_name"] == name && one["ip_version"] == version);
+        let wanted = boot.and_then(|boot| value(boot, name, version));
+        (now.map(|one| text(&one["opt_value"])) != wanted.as_deref())
+            .then(|| json!({"opt_name": name, "opt_value": wanted, "ip_version": version}))
+    };
+    OPTIONS.into_iter().filter_map(change).collect()
+}

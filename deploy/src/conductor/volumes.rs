@@ -1,0 +1,78 @@
+//! The volumes of a machine: when they are attached, and how it boots from them.
+
+use crate::boot::volume_script;
+use baton_model::json::Json;
+use baton_model::machine::{AgentFailure, Network};
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::ramdisk::boots_from_volume;
+use baton_model::node::record::NodeRecord;
+use baton_model::object::volume::{Iscsi, connector, targets};
+use baton_model::port::service::Tenant;
+use baton_model::port::volume::{Attachments, Exports, Volumes};
+use baton_model::state::StateView;
+use serde_json::Value;
+
+/// Attaches the volumes for the instance, and takes them away when it has gone.
+pub(super) async fn connect(
+    cinder: &dyn Volumes,
+    state: &StateView,
+    node: &NodeRecord,
+    wanted: Network,
+) -> Result<(), AgentFailure> {
+    let targets = targets(&state.read(), node.id);
+    let volumes = match wanted {
+        Network::Instance => targets.iter().map(|target| target.volume.clone()).collect(),
+        // After a failed rebuild the former system may still write to them.
+        Network::Nothing if node.provision_state != ProvisionState::DeployFailed => Vec::new(),
+        Network::Nothing | Network::Ramdisk => return Ok(()),
+    };
+    let connector = connector(&state.read(), node.id);
+    if !connector.contains_key("initiator") && !connector.contains_key("wwpns") {
+        // No storage can know this machine.
+        return Ok(());
+    }
+    let wish = Attachments {
+        node: node.id,
+        tenant: Tenant::of(node),
+        connector: Json::from_map(&connector),
+        volumes,
+    };
+    cinder.attach(wish).await
+}
+
+/// The iPXE script of a machine whose instance is on a volume; `None` for any other.
+pub(super) async fn script(
+    cinder: Option<&dyn Volumes>,
+    state: &StateView,
+    node: &NodeRecord,
+) -> Option<Result<String, String>> {
+    use ProvisionState::{Deploying, Servicing, Unrescuing};
+    let starts = node.provision_state.is_deployed()
+        || matches!(node.provision_state, Deploying | Servicing | Unrescuing);
+    let mut targets = targets(&state.read(), node.id);
+    targets.retain(|target| target.is_iscsi);
+    if !starts || !boots_from_volume(node) || targets.first()?.index != 0 {
+        return None;
+    }
+    let exports = match cinder {
+        Some(cinder) => cinder.exports(node.id).await,
+        None => Ok(Exports::new()),
+    };
+    // Nova writes all into the targets, so its servers boot while Cinder is away.
+    let volumes = targets.iter().map(|target| match &exports {
+        Ok(exports) => Iscsi::read(
+            exports
+                .get(&target.volume)
+                .unwrap_or(&target.properties)
+                .expose(),
+        ),
+        Err(error) => Iscsi::read(target.properties.expose()).map_err(|_| error.to_string()),
+    });
+    let volumes: Result<Vec<_>, _> = volumes.collect();
+    let connector = connector(&state.read(), node.id);
+    let initiator = connector.get("initiator").and_then(Value::as_str);
+    let script = volumes.map(|volumes| volume_script(initiator.unwrap_or_default(), &volumes));
+    Some(script.inspect_err(
+        |error| tracing::warn!(node = %node.id, error, "a machine cannot boot from its volume"),
+    ))
+}

@@ -1,0 +1,139 @@
+//! The life of a server in the networks of the simulated Neutron, asked for with the real client. `nova.rs` has the real services.
+
+use crate::deploy::{machine, reaches};
+use crate::support::{Client, Dev, eventually, exchange, get};
+use baton_compute_sim::{PASSWORD, Simulator, USER};
+use serde_json::{Value, json};
+
+#[test]
+fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
+    let runtime = tokio::runtime::Runtime::new().expect("threads");
+    let cloud = runtime.block_on(Simulator::start(([127, 0, 0, 1], 0).into()));
+    let cloud = cloud.expect("it listens");
+    let [deploy, home, second] =
+        ["deploy", "home", "second"].map(|name| cloud.network(name).to_string());
+    let data = tempfile::tempdir().expect("a directory");
+    let mut dev = Dev::start_with(2, data.path(), &["--step-delay", "200"]);
+    let sections = format!(
+        "[neutron]\nprovisioning_network = \"deploy\"\nprovisioning_network_security_groups = [\"agents\"]\n\
+         [nova]\nauth_type = \"password\"\nauth_url = \"{}\"\nusername = \"{USER}\"\npassword = \"{PASSWORD}\"\nproject_name = \"service\"\n",
+        cloud.auth_url()
+    );
+    dev.join_cloud("", &sections);
+    let mut client = Client::start(&dev, 1);
+    let name = machine(&dev, &mut client, "redfish");
+    client.run(&[
+        "node",
+        "set",
+        &name,
+        "--network-interface",
+        "neutron",
+        "--boot-interface",
+        "ipxe",
+    ]);
+    let ask = |method: &str, path: &str, body: Value| {
+        exchange(dev.api(1), method, path, &body.to_string()).expect(path)
+    };
+    let uuid = dev.nodes(1)[&name]["uuid"].clone();
+    let link = json!({"switch_id": "02:00:00:00:00:aa", "port_id": "7"});
+    let card =
+        get(dev.api(1), &format!("/v1/ports?node={name}")).expect("ports")["ports"][0].take();
+    let path = format!("/v1/ports/{}", card["uuid"].as_str().expect("a port"));
+    client.run(&["node", "maintenance", "set", &name]);
+    ask(
+        "PATCH",
+        &path,
+        json!([{"op": "add", "path": "/local_link_connection", "value": link}]),
+    );
+    client.run(&["node", "maintenance", "unset", &name]);
+    let bound = || {
+        Vec::from_iter(
+            cloud
+                .ports()
+                .into_iter()
+                .filter(|port| port["binding:host_id"] == uuid),
+        )
+    };
+    let networks = || Vec::from_iter(bound().iter().map(|port| port["network_id"].clone()));
+    let live = || {
+        get(dev.admin(1), &format!("/admin/v1/nodes/{name}")).unwrap_or_default()["live"]
+            .to_string()
+    };
+
+    let said = client.refused(&["node", "vif", "attach", &name, "mistyped"]);
+    assert!(said.contains("Neutron has no port mistyped"), "{said}");
+    client.run(&["node", "vif", "attach", &name, &cloud.user_port(&home)]);
+
+    // The machine is not started before its switch is set.
+    cloud.fault(|faults| faults.switches_wait = true);
+    client.run(&["node", "deploy", &name]);
+    eventually("the reason", || {
+        live()
+            .contains("Neutron has not set the switch")
+            .then_some(())
+    });
+    assert_eq!(dev.machine(&name)["power"], "off");
+    assert_eq!(networks(), [&*deploy]);
+    let port = bound().remove(0);
+    assert_eq!(port["security_groups"], json!(["agents"]));
+    let options = port["extra_dhcp_opts"].to_string();
+    assert!(
+        options.contains("/boot.ipxe") && options.contains("snponly.efi"),
+        "{options}"
+    );
+    cloud.revoke_tokens();
+    cloud.fault(|faults| faults.switches_wait = false);
+    let event = json!({"event": "network.bind_port", "port_id": port["id"], "mac_address": card["address"], "status": "ACTIVE"});
+    ask("POST", "/v1/events", json!({"events": [event]}));
+    assert!(live().contains("Neutron reports its port"), "{}", live());
+    reaches(&dev, 1, &name, "active");
+    assert_eq!(networks(), [&*home]);
+
+    // A second network for the running instance: not over a card that leads elsewhere, but over a bond without an address of its own.
+    let add = |number: u8, network: &str, group: &Value| {
+        let port = json!({
+            "node_uuid": uuid, "address": format!("02:00:00:00:01:0{number}"), "local_link_connection": link,
+            "physical_network": network, "portgroup_uuid": group, "pxe_enabled": false,
+        });
+        ask("POST", "/v1/ports", port);
+    };
+    let vif = cloud.user_port(&second);
+    add(1, "storage", &Value::Null);
+    let said = client.refused(&["node", "vif", "attach", &name, &vif]);
+    assert!(said.contains("in the physical network racks"), "{said}");
+    let group = json!({"node_uuid": uuid, "mode": "802.3ad", "properties": {"miimon": 100}});
+    let group = ask("POST", "/v1/portgroups", group);
+    client.run(&["node", "maintenance", "set", &name]);
+    add(2, "racks", &group["uuid"]);
+    add(3, "racks", &group["uuid"]);
+    client.run(&["node", "maintenance", "unset", &name]);
+    client.run(&["node", "vif", "attach", &name, &vif]);
+    assert_eq!(networks(), [&*home, &*second]);
+    let profile = bound()[1]["binding:profile"].take();
+    assert_eq!(profile["local_link_information"], json!([link, link]));
+    assert_eq!(profile["local_group_information"]["bond_mode"], "802.3ad");
+    assert_eq!(
+        profile["local_group_information"]["bond_properties"],
+        json!({"bond_miimon": 100})
+    );
+    client.run(&["node", "vif", "detach", &name, &vif]);
+    assert_eq!(networks(), [&*home]);
+
+    for (verb, state) in [
+        (&["rebuild"][..], "active"),
+        (&["rescue", "--rescue-password", "let me in"], "rescue"),
+        (&["unrescue"], "active"),
+    ] {
+        client.run(&[&["node"], verb, &[&name]].concat());
+        reaches(&dev, 1, &name, state);
+        assert_eq!(networks(), [&*home], "{verb:?}");
+    }
+    let steps = r#"[{"interface": "deploy", "step": "unheard_of", "args": {}, "priority": 70}]"#;
+    client.run(&["node", "rebuild", &name, "--deploy-steps", steps]);
+    reaches(&dev, 1, &name, "deploy failed");
+    eventually("the clean-up", || bound().is_empty().then_some(()));
+    client.run(&["node", "undeploy", &name]);
+    reaches(&dev, 1, &name, "available");
+    assert_eq!(cloud.ports().len(), 2, "the ports of the user stay");
+    dev.stop();
+}
