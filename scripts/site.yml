@@ -17,6 +17,7 @@ nav:
       - configuration.md
       - authentication.md
       - deployment.md
+      - switches.md
       - vendors.md
   - Operate:
       - admin-api.md

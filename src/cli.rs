@@ -11,6 +11,7 @@ use baton_compute::{ComputeOptions, OptionsError};
 use baton_compute_sim::ComputeSimArgs;
 use baton_config::tls::CertificateError;
 use baton_config::{Config, ConfigErrors, Environment, FromIronic, document, explain, from_ironic};
+use baton_deploy::switch::Switches;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use clap_complete::env::{CompleteEnv, Shells};
 use std::path::PathBuf;
@@ -177,6 +178,7 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         Command::Config(ConfigCommand::Check { file }) => {
             let config = Config::load(Some(&file), &Environment::of_process())?;
             ComputeOptions::from_section(&config.nova)?;
+            Switches::open(&config.ironic_networking).map_err(anyhow::Error::msg)?;
             let policy = Policy::load(&config)?;
             output::print(&format!("{}: valid", file.display()));
             for warning in config.warnings().iter().chain(policy.warnings()) {

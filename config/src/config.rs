@@ -4,12 +4,7 @@ use crate::machine;
 use crate::option::raw::Raw;
 use crate::option::spec::{Section, Spec};
 use crate::problem::Place;
-use crate::sections::{
-    AdminSection, AgentSection, ApiSection, AuthStrategy, AutoDiscoverySection, CinderSection,
-    ClusterSection, ConductorSection, DefaultSection, DeploySection, FakeSection, GlanceSection,
-    IpmiSection, KeystoneSection, LogSection, NeutronSection, NotifierSection, NovaSection,
-    PolicySection, PxeSection, RedfishSection, SyncPoolSection,
-};
+use crate::sections::*;
 use std::collections::BTreeMap;
 
 /// Where each option without its default value was set, by `(section, key)`.
@@ -78,6 +73,8 @@ sections! {
     neutron: NeutronSection;
     /// `[cinder]`
     cinder: CinderSection;
+    /// `[ironic_networking]`
+    ironic_networking: NetworkingSection;
     /// `[keystone_authtoken]`
     keystone_authtoken: KeystoneSection;
     /// `[oslo_policy]`

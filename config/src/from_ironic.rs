@@ -2,7 +2,7 @@
 //!
 //! What baton does not take stays as a comment with the reason, without its value: that may be a password, and nobody needs it.
 
-mod ini;
+pub(crate) mod ini;
 
 use crate::config::Config;
 use crate::ironic;

@@ -26,13 +26,16 @@ pub mod sections;
 mod show;
 mod source;
 mod suggest;
+pub mod switches;
 pub mod tls;
 mod views;
 
 pub use config::Config;
 pub use from_ironic::{FromIronic, from_ironic};
 pub use live::{Change, LiveChange, NotLive, diff_live};
-pub use option::kinds::{FakeDelay, Group, HostPort, Interval, Millis, Peer, Seconds};
+pub use option::kinds::{
+    FakeDelay, Group, HostPort, Interval, Millis, Peer, PortVlans, Seconds, Vlans,
+};
 pub use option::raw::Raw;
 pub use option::spec::{Rule, Section, Spec};
 pub use option::{Kind, Misfit};

@@ -14,6 +14,7 @@ use crate::image::{Glance, Image, ImageRules, ImageWish, Images};
 use crate::logs::Logs;
 use crate::serve::{Fetch, Files, Item, Served};
 use crate::store::{Store, StoreOptions};
+use crate::switch::{Machine, Switches};
 use crate::web::{Reach, Web, WebOptions};
 use baton_config::Config;
 use baton_model::env::Env;
@@ -68,6 +69,7 @@ struct Inner {
     files: Files,
     logs: Logs,
     neutron: Option<Neutron>,
+    switches: Switches,
     runtime: Handle,
 }
 
@@ -181,6 +183,7 @@ impl Deployments {
             neutron: services
                 .neutron
                 .map(|service| Neutron::new(service, config)),
+            switches: Switches::open(&config.ironic_networking)?,
             runtime,
         }))))
     }
@@ -275,10 +278,15 @@ impl Inner {
             AgentCall::FinishDisk => self.finish_disk(node).await,
             AgentCall::Connect(network) => {
                 let state = &self.records.state;
-                if let (Some(neutron), "flat" | "neutron") =
-                    (&self.neutron, &*node.interfaces.network)
-                {
-                    neutron.connect(state, node, network).await?;
+                match (&*node.interfaces.network, &self.neutron) {
+                    ("flat" | "neutron", Some(neutron)) => {
+                        neutron.connect(state, node, network).await?
+                    }
+                    ("ironic-networking", _) => {
+                        let machine = Machine::of(&state.read(), node);
+                        self.switches.connect(&machine, network).await?;
+                    }
+                    _ => {}
                 }
                 if let Some(cinder) = self.records.cinder(node) {
                     volumes::connect(cinder, state, node, network).await?;

@@ -16,4 +16,5 @@ mod logs;
 mod net;
 pub mod serve;
 pub mod store;
+pub mod switch;
 pub mod web;

@@ -32,4 +32,5 @@ mod released;
 mod reload;
 mod rolling;
 mod support;
+mod switches;
 mod walk;

@@ -6,6 +6,9 @@ use baton_model::hardware::{Slot, general_interface, general_type};
 use baton_model::mask::MASK;
 use serde_json::{Map, Value};
 
+/// The network interfaces with which somebody changes the switch ports of a machine.
+pub(super) const SWITCHED: [&str; 2] = ["neutron", "ironic-networking"];
+
 /// Fields of a node that an operator or user has set, beside its interfaces.
 const NODE: &[&str] = &[
     "uuid",
@@ -88,7 +91,7 @@ impl Draft {
             }
             let own = known[format!("default_{key}")].as_str().unwrap_or("none");
             self.notes.push(format!("{key}: {own} in place of {name}"));
-            if slot == Slot::Network && name == "neutron" {
+            if slot == Slot::Network && SWITCHED.contains(&name) {
                 let text = "nobody changes the VLANs of this machine any more";
                 self.notes.push(text.to_owned());
             }
@@ -185,6 +188,17 @@ mod tests {
         assert_eq!(draft.node.get("network_interface"), None);
         assert!(draft.notes[1].contains("VLANs"), "{:?}", draft.notes);
         assert_eq!(draft.notes.len(), 2, "{:?}", draft.notes);
+    }
+
+    #[test]
+    fn a_node_keeps_its_switch_ports_if_the_interface_is_enabled() {
+        let mut node = node("redfish", &json!({"redfish_address": "a"}));
+        node["network_interface"] = "ironic-networking".into();
+        for (enabled, is_lost) in [("ironic-networking", false), ("neutron", true)] {
+            let mut draft = Draft::of(&node, None).expect("fine");
+            draft.compose(&node, &json!({"enabled_network_interfaces": [enabled]}));
+            assert_eq!(draft.loses_networks, is_lost);
+        }
     }
 
     #[test]

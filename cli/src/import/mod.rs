@@ -256,15 +256,19 @@ impl Move<'_> {
     /// Says what a move would do, or does it.
     pub(super) async fn run(&self, wanted: &[String], is_trial: bool) -> Result<(), ClientError> {
         let nodes = self.nodes(wanted).await?;
+        let missing = self.missing_networks().await?;
         let lost = nodes.iter().filter(|node| {
-            node["network_interface"] == "neutron" && node["maintenance_reason"] != REASON
+            missing
+                .iter()
+                .any(|name| node["network_interface"] == *name)
+                && node["maintenance_reason"] != REASON
         });
         let lost = lost.count();
         let question = format!(
-            "{lost} of {} machines are in networks of Neutron, which this baton does not change: move them?",
+            "{lost} of {} machines have switch ports that this baton does not change: move them?",
             nodes.len()
         );
-        let is_asked = lost > 0 && !is_trial && !self.is_sure && !self.uses_neutron().await?;
+        let is_asked = lost > 0 && !is_trial && !self.is_sure;
         if is_asked && !confirm(&question) {
             return Err(ClientError::new("nothing was done"));
         }
@@ -291,12 +295,15 @@ impl Move<'_> {
         self.all(&nodes, each, done).await
     }
 
-    /// Whether nodes may have the network interface `neutron` here.
-    async fn uses_neutron(&self) -> Result<bool, ClientError> {
+    /// The network interfaces that change switch ports, and that nodes may not have here.
+    async fn missing_networks(&self) -> Result<Vec<&'static str>, ClientError> {
         let drivers = self.baton.get("/v1/drivers?detail=true").await?;
-        let mut drivers = list(&drivers["drivers"]).iter();
-        Ok(drivers
-            .any(|driver| list(&driver["enabled_network_interfaces"]).contains(&"neutron".into())))
+        let is_missing = |name: &&str| {
+            let mut drivers = list(&drivers["drivers"]).iter();
+            !drivers
+                .any(|driver| list(&driver["enabled_network_interfaces"]).contains(&(*name).into()))
+        };
+        Ok(draft::SWITCHED.into_iter().filter(is_missing).collect())
     }
 
     /// Does something to all nodes, some at a time, and tells what came of each. `done`: what is said of those where it

@@ -9,21 +9,21 @@ const DEPTH_MAX: u32 = 8;
 
 /// One option with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Line {
-    pub(super) section: String,
-    pub(super) key: String,
-    pub(super) value: String,
+pub(crate) struct Line {
+    pub(crate) section: String,
+    pub(crate) key: String,
+    pub(crate) value: String,
 }
 
 /// All options, each once, in the order in which they were set first.
 #[derive(Debug)]
-pub(super) struct Files {
+pub(crate) struct Files {
     names: Vec<String>,
     options: Vec<Line>,
 }
 
 impl Files {
-    pub(super) fn parse(files: &[(String, String)]) -> Result<Self, Vec<Problem>> {
+    pub(crate) fn parse(files: &[(String, String)]) -> Result<Self, Vec<Problem>> {
         let mut all = Self {
             names: files.iter().map(|(name, _)| name.clone()).collect(),
             options: Vec::new(),
@@ -43,7 +43,7 @@ impl Files {
         &self.names
     }
 
-    pub(super) fn options(&self) -> impl Iterator<Item = &Line> {
+    pub(crate) fn options(&self) -> impl Iterator<Item = &Line> {
         self.options.iter()
     }
 

@@ -106,6 +106,18 @@ fn a_value_that_refers_to_itself_is_left() {
     );
 }
 
+#[test]
+fn networks_without_neutron_are_taken_over() {
+    let FromIronic { toml, taken, left } = convert_text(
+        "[DEFAULT]\nenabled_network_interfaces = ironic-networking\n[ironic_networking]\nswitch_config_file = /etc/switches\n\
+         allowed_vlans = 10,100-199\nidle_network = access/native_vlan=9\nenabled_switch_drivers = generic-switch\n",
+    );
+    assert_eq!((taken, left), (4, 1), "{toml}");
+    assert!(toml.contains("over RESTCONF"), "{toml}");
+    let config = Config::parse("", &toml, &Environment::empty()).expect("readable");
+    assert_eq!(config.ironic_networking.allowed_vlans.0.len(), 101);
+}
+
 proptest! {
     #[test]
     fn whatever_the_file_says_the_result_is_toml(text in "(\\[[a-zA-Z]{0,9}\\]\n|[a-z_]{1,9} ?[=:] ?\\PC{0,9}\n| ?\\PC{0,20}\n){0,12}") {

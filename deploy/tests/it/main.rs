@@ -13,3 +13,4 @@ mod images;
 mod real_agent;
 mod rig;
 mod served;
+mod switches;

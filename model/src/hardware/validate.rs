@@ -22,6 +22,8 @@ pub struct Provided {
     pub networks: bool,
     /// A login at the block storage service (Cinder).
     pub volumes: bool,
+    /// Switches whose ports baton sets itself.
+    pub switches: bool,
 }
 
 impl Provided {
@@ -117,6 +119,10 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         (Slot::Network, "neutron") if provided.networks => Validation::Good,
         (Slot::Network, "neutron") => Validation::Bad(
             format!("Node {} is to be connected by Neutron, which is not configured: set [neutron] provisioning_network.", node.id).into(),
+        ),
+        (Slot::Network, "ironic-networking") if provided.switches => Validation::Good,
+        (Slot::Network, "ironic-networking") => Validation::Bad(
+            format!("The switch ports of node {} cannot be set without [ironic_networking] switch_config_file and [deploy] listen.", node.id).into(),
         ),
         (_, name) if name.is_empty() || name.starts_with("no-") => unsupported(node, slot),
         (_, name) => not_implemented(node, slot, name),

@@ -1,5 +1,5 @@
 //! `/v1/nodes/{node}/vifs`: which virtual interface of an instance uses which port or port group. Work on the node connects them. With
-//! the `noop` network interface nothing is kept, as in Ironic.
+//! the network interfaces `noop` and `ironic-networking` nothing is kept, as in Ironic.
 
 use crate::cluster::{Change, Handle};
 use crate::http::call::Call;
@@ -184,16 +184,11 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     }
     let node = cluster.node(&call).await?;
     match &*node.interfaces.network {
-        "noop" => Ok(Reply::done(None)),
+        "noop" | "ironic-networking" => Ok(Reply::done(None)),
         "" => Err(unsupported(&node, "vif_attach").into()),
         "neutron" if !cluster.options().provided.networks => Err(ApiError::bad(format!(
             "Node {} is to be connected by Neutron, which is not configured: set [neutron] provisioning_network.",
             node.id
-        ))),
-        "ironic-networking" => Err(ApiError::bad(format!(
-            "The network interface '{}' is not supported by this version of baton. Set network_interface of node {} to flat or \
-             noop.",
-            node.interfaces.network, node.id
         ))),
         _ => {
             let chosen = |kind: Kind, key: &str| {
@@ -223,7 +218,7 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
 pub(crate) async fn detach(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = cluster.node(&call).await?;
-    if &*node.interfaces.network == "noop" {
+    if matches!(&*node.interfaces.network, "noop" | "ironic-networking") {
         return Ok(Reply::done(None));
     }
     remove(&cluster, &call, &node, call.segment(1)).await?;

@@ -4,9 +4,11 @@ mod composed;
 mod durations;
 mod notations;
 mod plain;
+mod vlans;
 
 pub use durations::{Interval, Millis, Seconds};
 pub use notations::{FakeDelay, Group, HostPort, Peer};
+pub use vlans::{PortVlans, Vlans};
 
 use super::raw::Raw;
 use super::{Kind, Misfit, not_a};

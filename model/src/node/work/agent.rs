@@ -112,7 +112,8 @@ pub(super) fn begin_boot(view: NodeView<'_>, boots: u32, mut changes: Vec<NodeCh
 
 /// Whether baton has the networks or the volumes of this machine changed.
 pub(super) fn is_connected(node: &NodeRecord, provided: Provided) -> bool {
-    provided.has_networks(node) || provided.has_volumes(node)
+    let has_switch = provided.switches && &*node.interfaces.network == "ironic-networking";
+    has_switch || provided.has_networks(node) || provided.has_volumes(node)
 }
 
 /// Connects the machine to other networks and volumes; `None` where nobody changes them.

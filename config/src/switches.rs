@@ -1,0 +1,89 @@
+//! The file that `[ironic_networking] switch_config_file` names. It has Ironic's format: INI, with a section `[switch:NAME]` for each
+//! switch (`networking/switch_drivers/driver_adapter.py`).
+
+use crate::from_ironic::ini::{Files, Line};
+use crate::option::kinds::Vlans;
+use crate::option::raw::Nothing;
+use crate::option::section::section;
+use crate::option::spec::Section as _;
+use crate::source::file;
+use baton_model::secret::Secret;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+section! {
+    /// One switch.
+    pub struct SwitchSection in "switch";
+    fixed because "the file is read when the conductor starts";
+
+    /// Host name or IP address.
+    address: String = "";
+    /// TCP port of RESTCONF.
+    port: u16 = 443, min(1);
+    /// The user for HTTP Basic authentication.
+    username: String = "";
+    /// The password of this user.
+    password: Option<Secret<String>> = Nothing;
+    /// What ports have as `switch_id`.
+    mac_address: Option<String> = Nothing;
+    /// The VLAN of idle machines, if there is no `idle_network`.
+    native_vlan: Option<u16> = Nothing, range(1, 4094);
+    /// In place of `[ironic_networking] allowed_vlans`.
+    allowed_vlans: Option<Vlans> = Nothing;
+    /// CA certificates that the certificate of the switch is checked with. Unset: those of the system.
+    cafile: Option<PathBuf> = Nothing;
+    /// Accept any certificate.
+    insecure: bool = false;
+    /// The media type of requests and answers, for a switch that wants another one than RFC 8040.
+    content_type: String = "application/yang-data+json";
+}
+
+/// The switches by their names.
+///
+/// # Errors
+/// The first thing that an operator has to change.
+pub fn read(path: &Path) -> Result<BTreeMap<String, SwitchSection>, String> {
+    let name = path.display().to_string();
+    let text = file::read(path).map_err(|problem| problem.to_string())?;
+    let lines = Files::parse(&[(name.clone(), text)]);
+    let lines = lines.map_err(|all| all.first().map(ToString::to_string).unwrap_or_default())?;
+    let mut switches = BTreeMap::new();
+    for line in lines.options() {
+        let taken = match line.section.strip_prefix("switch:") {
+            Some(switch) => set(switches.entry(switch.to_owned()).or_default(), line),
+            None => Err("is not in a section `[switch:NAME]`".to_owned()),
+        };
+        taken.map_err(|reason| format!("{name}: [{}] {} {reason}", line.section, line.key))?;
+    }
+    Ok(switches)
+}
+
+fn set(switch: &mut SwitchSection, line: &Line) -> Result<(), String> {
+    match (&*line.key, &*line.value.to_ascii_lowercase()) {
+        // What Ironic needs for the same switch.
+        ("driver_type", _) | ("device_type", "restconf_openconfig") | ("persist", "false") => {
+            Ok(())
+        }
+        ("device_type", _) => Err(
+            "must be restconf_openconfig: enable RESTCONF on the switch, baton does not use SSH"
+                .to_owned(),
+        ),
+        ("persist", _) => {
+            Err("is not supported: RESTCONF has no request that saves a configuration".to_owned())
+        }
+        // For other options, an empty value means "unset".
+        ("allowed_vlans", "") => {
+            switch.allowed_vlans = Some(Vlans::default());
+            Ok(())
+        }
+        (key, _) => {
+            let specs = switch.specs();
+            let spec = specs.iter().find(|spec| spec.key == key).ok_or_else(|| {
+                let known: Vec<&str> = specs.iter().map(|spec| spec.key).collect();
+                format!("is unknown; a switch has {}", known.join(", "))
+            })?;
+            let value = spec.read_text(&line.value);
+            switch.set(key, &value).map_err(|misfit| misfit.0)
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Networks without Neutron: baton sets the VLANs of the switch ports that a machine is cabled to (ADR 30).
+//!
+//! Nothing about a port is remembered. Its VLANs are replaced as a whole, so any conductor can repeat that at any time.
+
+mod openconfig;
+mod plan;
+mod restconf;
+
+pub use plan::Machine;
+
+use baton_config::sections::NetworkingSection;
+use baton_model::machine::{AgentFailure, Network};
+use futures_util::future::join_all;
+use plan::{Plug, Site};
+
+/// The switches of the configuration.
+pub struct Switches(Site);
+
+impl Switches {
+    /// Reads the file of the switches, if there is one. No switch is contacted.
+    ///
+    /// # Errors
+    /// What an operator has to change.
+    pub fn open(options: &NetworkingSection) -> Result<Self, String> {
+        let mut site = Site::new(options.clone());
+        if let Some(path) = &options.switch_config_file {
+            for (name, section) in baton_config::switches::read(path)? {
+                site.add(&name, &section)
+                    .map_err(|reason| format!("{}: [switch:{name}] {reason}", path.display()))?;
+            }
+        }
+        Ok(Self(site))
+    }
+
+    /// Sets all switch ports of a machine.
+    ///
+    /// # Errors
+    /// The failure of one port. It is final only if no port is left that another attempt might set.
+    pub async fn connect(&self, machine: &Machine, wanted: Network) -> Result<(), AgentFailure> {
+        let (plugs, mistake) = self.0.plan(machine, wanted);
+        let mistake = mistake.map(restconf::refusal);
+        // A mistake in one port is no reason to leave the others in somebody's network.
+        if let Some(mistake) = mistake.as_ref().filter(|_| wanted != Network::Nothing) {
+            return Err(mistake.clone());
+        }
+        // All ports get in line at once, so a later call for this machine cannot overtake any of them.
+        let results = join_all(plugs.iter().map(set)).await;
+        let failures = results.into_iter().filter_map(Result::err).chain(mistake);
+        let first = failures.min_by_key(|failure| failure.is_final);
+        first.map_or(Ok(()), Err)
+    }
+}
+
+async fn set(plug: &Plug<'_>) -> Result<(), AgentFailure> {
+    let (switch, port, vlans) = (&plug.switch.name, plug.port, &plug.vlans);
+    let work = async {
+        let mut turn = plug.switch.client.turn().await?;
+        if openconfig::set(&mut turn, port, plug.group.is_some(), vlans).await? {
+            tracing::info!(switch, port, %vlans, "changed the VLANs of a switch port");
+        }
+        Ok(())
+    };
+    work.await.map_err(|failure: AgentFailure| AgentFailure {
+        text: format!("port {port} of switch {switch}: {}", failure.text).into(),
+        ..failure
+    })
+}

@@ -1,0 +1,137 @@
+//! The VLANs of a port in the models `openconfig-interfaces`, `-if-ethernet`, `-if-aggregate` and `-vlan`, as JSON (RFC 7951).
+
+use super::restconf::{Turn, refusal};
+use crate::net::printable;
+use baton_config::{PortVlans, Vlans};
+use baton_model::machine::AgentFailure;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+
+/// What is encoded in the key of a list (RFC 8040 §3.5.3), such as the slash in `Ethernet1/18`.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+/// What a message quotes of a switch's data: enough for a trunk with thirty VLANs.
+const QUOTE_MAX: usize = 250;
+
+/// Gives a port these VLANs and no others, and says whether that was a change. The VLANs of a port that the switch has
+/// in a link aggregation are those of the aggregation.
+pub(super) async fn set(
+    turn: &mut Turn<'_>,
+    port: &str,
+    is_in_group: bool,
+    vlans: &PortVlans,
+) -> Result<bool, AgentFailure> {
+    let ethernet = format!("{}/openconfig-if-ethernet:ethernet", interface(port));
+    let found = turn.get(&ethernet).await?.ok_or_else(|| {
+        refusal("the switch has no such Ethernet port, or OpenConfig is not enabled; check port_id in local_link_connection")
+    })?;
+    let settings = member(content(&found, "ethernet"), "config");
+    let parent = match member(settings, "aggregate-id").as_str() {
+        None => ethernet,
+        Some(name) if is_in_group => {
+            format!("{}/openconfig-if-aggregate:aggregation", interface(name))
+        }
+        // It may be an uplink that somebody has named by mistake.
+        Some(name) => {
+            let name = printable(name, QUOTE_MAX);
+            return Err(refusal(format!(
+                "the switch has it in the link aggregation {name}, but it is in no port group"
+            )));
+        }
+    };
+    let path = format!("{parent}/openconfig-vlan:switched-vlan/config");
+    if has(&turn.get(&path).await?.unwrap_or_default(), vlans) {
+        return Ok(false);
+    }
+    // A switch gets data in the form in which it sends them.
+    let body = match member(&found, "ethernet") {
+        Value::Null => config(vlans),
+        _ => json!({"openconfig-vlan:config": config(vlans)}),
+    };
+    turn.put(&path, &body).await?;
+    // A switch that merges in place of replacing would leave the machine in the VLANs of its former user.
+    let now = turn.get(&path).await?.unwrap_or_default();
+    if has(&now, vlans) {
+        return Ok(true);
+    }
+    let now = printable(&now.to_string(), QUOTE_MAX);
+    Err(refusal(format!(
+        "the switch accepted {vlans}, but the port now has {now}"
+    )))
+}
+
+fn interface(name: &str) -> String {
+    let key = utf8_percent_encode(name, RESERVED);
+    format!("openconfig-interfaces:interfaces/interface={key}")
+}
+
+fn config(vlans: &PortVlans) -> Value {
+    if vlans.tagged.0.is_empty() {
+        return json!({"interface-mode": "ACCESS", "access-vlan": vlans.native});
+    }
+    // The list says what the trunk may carry, so the native VLAN belongs to it.
+    let mut trunk = json!({"interface-mode": "TRUNK", "trunk-vlans": vlans.all()});
+    if let Some(native) = vlans.native {
+        trunk["native-vlan"] = native.into();
+    }
+    trunk
+}
+
+/// Whether `switched-vlan/config` has these VLANs and no others.
+fn has(answer: &Value, vlans: &PortVlans) -> bool {
+    let leaf = |name| member(content(answer, "config"), name);
+    // Switches show their default, VLAN 1, in leaves that nobody has set.
+    let is = |name, wanted: Option<u16>| {
+        leaf(name).as_u64().unwrap_or(1) == u64::from(wanted.unwrap_or(1))
+    };
+    if vlans.tagged.0.is_empty() {
+        return leaf("interface-mode") == "ACCESS" && is("access-vlan", vlans.native);
+    }
+    let items = leaf("trunk-vlans").as_array().into_iter().flatten();
+    let items = items.map(|item| match item {
+        Value::String(range) => range.replace("..", "-"),
+        id => id.to_string(),
+    });
+    leaf("interface-mode") == "TRUNK"
+        && is("native-vlan", vlans.native)
+        // On SONiC, a trunk carries this one too.
+        && is("access-vlan", None)
+        && items.collect::<Vec<_>>().join(",").parse() == Ok(Vlans(vlans.all()))
+}
+
+/// A member of an object, with or without the name of its module.
+fn member<'a>(object: &'a Value, name: &str) -> &'a Value {
+    let mut members = object.as_object().into_iter().flatten();
+    let found = members.find(|(key, _)| key.rsplit(':').next() == Some(name));
+    found.map_or(&Value::Null, |(_, value)| value)
+}
+
+/// What is in the container that was asked for. RFC 8040 has its name around it; Arista's EOS leaves that out.
+fn content<'a>(answer: &'a Value, name: &str) -> &'a Value {
+    match member(answer, name) {
+        Value::Null => answer,
+        inner => inner,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trunk_may_be_written_with_ranges_but_may_have_no_further_vlan() {
+        let wanted = "trunk/allowed_vlans=5-7,9".parse().unwrap();
+        let right =
+            json!({"interface-mode": "TRUNK", "native-vlan": 1, "trunk-vlans": [9, "5..7"]});
+        assert!(has(&right, &wanted));
+        for (leaf, value) in [
+            ("trunk-vlans", json!(["5..9"])),
+            ("trunk-vlans", json!([])),
+            ("native-vlan", json!(8)),
+            ("access-vlan", json!(8)),
+        ] {
+            let mut wrong = right.clone();
+            wrong[leaf] = value;
+            assert!(!has(&wrong, &wanted), "{wrong}");
+        }
+    }
+}

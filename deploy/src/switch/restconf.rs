@@ -1,0 +1,210 @@
+//! RESTCONF (RFC 8040) towards one switch: JSON over HTTPS, one connection at a time.
+//!
+//! Nothing is retried here. A failure says whether another attempt may succeed, and the work of the node makes it.
+
+use crate::net::{self, Unread, printable};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use baton_config::switches::SwitchSection;
+use baton_model::causes::with_causes;
+use baton_model::machine::AgentFailure;
+use baton_model::secret::Secret;
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::{Method, Request, StatusCode};
+use rustls::pki_types::ServerName;
+use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
+
+/// A port with its counters and all 4094 VLANs, indented, has about 200 KiB.
+const BYTES_MAX: usize = 1 << 20;
+/// What a message quotes of a switch's error: two or three sentences.
+const WORDS_MAX: usize = 300;
+/// After a refused login. Without a pause, the nodes of one rack would get the account locked.
+const LOGIN_PAUSE: Duration = Duration::from_secs(60);
+/// After a request without an answer: long enough that all who wait in line hear of it, in place of a timeout each.
+const SILENCE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Another attempt would end the same way.
+pub(super) fn refusal(text: impl Into<Box<str>>) -> AgentFailure {
+    let (text, is_final) = (text.into(), true);
+    AgentFailure { text, is_final }
+}
+
+/// Another attempt may succeed.
+fn delay(text: impl Into<Box<str>>) -> AgentFailure {
+    AgentFailure {
+        is_final: false,
+        ..refusal(text)
+    }
+}
+
+/// Until when a switch is not contacted, and why.
+type Pause = Option<(Instant, AgentFailure)>;
+
+pub(super) struct Client {
+    name: ServerName<'static>,
+    /// `host:port`
+    authority: String,
+    tls: TlsConnector,
+    media_type: String,
+    password: Secret<String>,
+    /// User and password in base64.
+    login: Secret<String>,
+    timeout: Duration,
+    /// Whoever holds it may talk to the switch. It is given out in the order in which it was asked for.
+    line: Mutex<Pause>,
+}
+
+impl Client {
+    pub(super) fn new(switch: &SwitchSection, timeout: Duration) -> Result<Self, String> {
+        let (host, port, user) = (&switch.address, switch.port, &switch.username);
+        let name = ServerName::try_from(host.clone())
+            .map_err(|_| "needs an address: a host name or an IP address, without a port")?;
+        let password = switch.password.clone().filter(|_| !user.is_empty());
+        let password = password.ok_or("needs username and password")?;
+        let trust = baton_config::tls::client(switch.cafile.as_deref(), switch.insecure);
+        let trust = trust.map_err(|error| with_causes(&error))?;
+        Ok(Self {
+            name,
+            authority: if host.contains(':') {
+                format!("[{host}]:{port}")
+            } else {
+                format!("{host}:{port}")
+            },
+            tls: Arc::new(trust.with_no_client_auth()).into(),
+            media_type: switch.content_type.clone(),
+            login: Secret::new(STANDARD.encode(format!("{user}:{}", password.expose()))),
+            password,
+            timeout,
+            line: Mutex::default(),
+        })
+    }
+
+    /// Waits until nobody else talks to the switch, at most as long as for an answer.
+    pub(super) async fn turn(&self) -> Result<Turn<'_>, AgentFailure> {
+        let pause = timeout(self.timeout, self.line.lock()).await;
+        let pause = pause.map_err(|_| delay("the switch is still busy with other ports"))?;
+        match &*pause {
+            Some((until, why)) if Instant::now() < *until => Err(why.clone()),
+            _ => Ok(Turn {
+                client: self,
+                pause,
+            }),
+        }
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<(StatusCode, Bytes), AgentFailure> {
+        let at = &self.authority;
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("/restconf/data/{path}"))
+            .header(HOST, at)
+            .header(AUTHORIZATION, format!("Basic {}", self.login.expose()))
+            .header(ACCEPT, &self.media_type)
+            .header(CONTENT_TYPE, &self.media_type)
+            .body(Full::from(body))
+            .map_err(|error| refusal(format!("no request can be made: {error}")))?;
+        let lost = |reason: String| delay(format!("no answer from {at}: {reason}"));
+        let tcp = TcpStream::connect(at).await;
+        let tcp = tcp.map_err(|error| lost(error.to_string()))?;
+        // Without this the request may wait for the handshake to be confirmed.
+        drop(tcp.set_nodelay(true));
+        let tls = self.tls.connect(self.name.clone(), tcp).await;
+        let tls = tls.map_err(|error| match error.downcast::<rustls::Error>() {
+            Ok(error) => refusal(format!(
+                "TLS with {at} failed: {error}; check port and cafile of the switch"
+            )),
+            Err(error) => lost(error.to_string()),
+        })?;
+        let answer = net::exchange(Box::new(tls), request).await;
+        let answer = answer.map_err(|error| lost(with_causes(&error)))?;
+        let status = answer.response.status();
+        match answer.read(BYTES_MAX).await {
+            Ok(body) => Ok((status, body)),
+            Err(Unread::TooLarge) => Err(refusal(format!(
+                "the answer has more than {BYTES_MAX} bytes"
+            ))),
+            Err(Unread::Broken(reason)) => Err(lost(reason)),
+        }
+    }
+
+    /// What an answer means that is no success (RFC 8040 §7).
+    fn failure(&self, status: StatusCode, body: &[u8]) -> AgentFailure {
+        let errors: Value = serde_json::from_slice(body).unwrap_or_default();
+        let words = match errors["ietf-restconf:errors"]["error"][0]["error-message"].as_str() {
+            Some(words) => words.into(),
+            None => String::from_utf8_lossy(body),
+        };
+        let words = words.replace(self.login.expose(), "***");
+        let words = printable(&words.replace(self.password.expose(), "***"), WORDS_MAX);
+        let text = format!("the switch answered {status}: {words}");
+        match status.as_u16() {
+            // 409: somebody else has locked the configuration.
+            408 | 409 | 429 | 500 | 502..=504 => delay(text),
+            _ => refusal(text),
+        }
+    }
+}
+
+/// The right to talk to a switch. Paths begin below `/restconf/data/`.
+pub(super) struct Turn<'a> {
+    client: &'a Client,
+    pause: MutexGuard<'a, Pause>,
+}
+
+impl Turn<'_> {
+    /// `None` if nothing is there.
+    pub(super) async fn get(&mut self, path: &str) -> Result<Option<Value>, AgentFailure> {
+        match self.send(Method::GET, path, String::new()).await? {
+            (StatusCode::NOT_FOUND | StatusCode::NO_CONTENT, _) => Ok(None),
+            (StatusCode::OK, body) => serde_json::from_slice(&body)
+                .map_err(|error| delay(format!("the answer is not valid JSON: {error}"))),
+            (status, body) => Err(self.client.failure(status, &body)),
+        }
+    }
+
+    /// Replaces what is there.
+    pub(super) async fn put(&mut self, path: &str, data: &Value) -> Result<(), AgentFailure> {
+        match self.send(Method::PUT, path, data.to_string()).await? {
+            (status, _) if status.is_success() => Ok(()),
+            (status, body) => Err(self.client.failure(status, &body)),
+        }
+    }
+
+    async fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<(StatusCode, Bytes), AgentFailure> {
+        let client = self.client;
+        let exchange = Box::pin(client.exchange(method, path, body));
+        let (pause, failure) = match timeout(client.timeout, exchange).await {
+            Ok(Ok((StatusCode::UNAUTHORIZED, _))) => {
+                let text = "the switch refused the login; check username and password in switch_config_file";
+                (LOGIN_PAUSE, refusal(text))
+            }
+            Ok(Err(failure)) if !failure.is_final => (SILENCE_PAUSE, failure),
+            Ok(result) => return result,
+            Err(_) => {
+                let (at, seconds) = (&client.authority, client.timeout.as_secs_f32());
+                let text = format!("no answer from {at} within {seconds} s");
+                (SILENCE_PAUSE, delay(text))
+            }
+        };
+        *self.pause = Some((Instant::now() + pause, failure.clone()));
+        Err(failure)
+    }
+}

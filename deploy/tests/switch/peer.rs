@@ -1,0 +1,84 @@
+//! Runs `switch.py`. The tests of the program use it too.
+
+use serde_json::{Value, json};
+use std::io::{BufRead as _, BufReader, Lines, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use tempfile::TempDir;
+
+pub(crate) struct Peer {
+    child: Child,
+    said: Lines<BufReader<ChildStdout>>,
+    port: String,
+    folder: TempDir,
+}
+
+impl Peer {
+    pub(crate) fn start() -> Self {
+        let folder = tempfile::tempdir().expect("a directory");
+        let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+        let mut scripts = above.map(|root| root.join("deploy/tests/switch/switch.py"));
+        let mut child = Command::new("python3")
+            .arg(scripts.find(|path| path.exists()).expect("the script"))
+            .arg(folder.path())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("Python starts");
+        let mut said = BufReader::new(child.stdout.take().expect("it is piped")).lines();
+        let port = said.next().and_then(Result::ok);
+        let port = port.expect("JetConf is missing: run scripts/setup");
+        Self {
+            child,
+            said,
+            port,
+            folder,
+        }
+    }
+
+    /// Writes a `switch_config_file` with this switch. The lines of `more` count more than the usual ones.
+    pub(crate) fn file(&self, more: &str) -> PathBuf {
+        let (port, folder) = (&self.port, self.folder.path());
+        let text = format!(
+            "[switch:leaf1]\ndriver_type = generic-switch\ndevice_type = restconf_openconfig\naddress = 127.0.0.1\nport = {port}\n\
+             username = baton\npassword = s3cr$t\nmac_address = 0053.000A.0A0A\nnative_vlan = 999\ncafile = {}/cert.pem\n{more}",
+            folder.display()
+        );
+        let path = folder.join("switches.conf");
+        std::fs::write(&path, text).expect("written");
+        path
+    }
+
+    /// From now on the switch has this fault; `none` repairs it. The answer is that of [`Self::report`].
+    pub(crate) fn inject(&mut self, fault: &str) -> Value {
+        writeln!(self.child.stdin.as_ref().expect("it is piped"), "{fault}").expect("it runs");
+        let line = self.said.next().and_then(Result::ok).expect("it answers");
+        serde_json::from_str(&line).expect("JSON")
+    }
+
+    /// The VLANs by the names of the ports, the number of `requests`, and the list of `writes`.
+    pub(crate) fn report(&mut self) -> Value {
+        self.inject("")
+    }
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        drop(self.child.kill());
+        drop(self.child.wait());
+    }
+}
+
+/// A port as the API has it, cabled to this port of the switch.
+pub(crate) fn port(number: u8, switchport: &Value) -> Value {
+    json!({
+        "address": format!("02:00:00:00:77:{number:02}"),
+        "local_link_connection": {"switch_id": "00:53:00:0a:0a:0a", "port_id": format!("Eth1/{number}")},
+        "extra": {"switchport": switchport},
+    })
+}
+
+/// An access port in a report.
+pub(crate) fn access(vlan: u16) -> Value {
+    json!({"interface-mode": "ACCESS", "access-vlan": vlan})
+}
