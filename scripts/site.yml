@@ -25,6 +25,7 @@ nav:
       - bad-bmcs.md
       - takeover.md
       - compute-events.md
+      - notifications.md
       - compatibility.md
       - stability.md
   - Runbooks:

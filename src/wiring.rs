@@ -7,14 +7,17 @@ use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
 use baton_actors::{Conductor, Feeds, Parts, Settings};
 use baton_api::{
-    ApiOptions, ApiPorts, Certificates, Changes, Listeners, MachineFiles, Policy, export_traces,
+    ApiOptions, ApiPorts, Certificates, Changes, Listeners, MachineFiles, Notifications, Policy,
+    export_traces,
 };
 use baton_bmc::client::BmcClient;
 use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_bmc::vendor::Vendor;
 use baton_cluster::{Cluster, Options};
-use baton_compute::{CinderClient, ComputeOptions, NeutronClient, NovaClient, ServiceLogin};
+use baton_compute::{
+    CinderClient, ComputeOptions, NeutronClient, NovaClient, RabbitClient, ServiceLogin,
+};
 use baton_config::Config;
 use baton_config::sections::Login;
 use baton_deploy::conductor::{Deployments, Services};
@@ -32,6 +35,7 @@ pub(crate) struct Process {
     pub(crate) listeners: Listeners,
     conductor: Conductor,
     redfish: RedfishClient,
+    notifications: Arc<Notifications>,
 }
 
 impl Process {
@@ -47,10 +51,14 @@ impl Process {
         for warning in policy.warnings() {
             tracing::warn!(warning, "warning about the configuration");
         }
+        let broker = RabbitClient::from_config(config)
+            .context("the TLS files of [oslo_messaging_rabbit] cannot be used")?;
+        let notifications = Arc::new(Notifications::start(config, &env, broker, io));
         let feeds = Feeds::default();
         let changes = Arc::new(Changes::default());
         let mut sinks = feeds.sinks();
         sinks.push(changes.clone());
+        sinks.push(notifications.clone());
         let options = Options::from_config(config)?;
         let cluster = Box::pin(Cluster::start(options, env.clone(), sinks));
         let cluster = on(io, async { Ok(cluster.await?) }).await?;
@@ -109,14 +117,15 @@ impl Process {
             drives: Arc::new(DriveCheck),
             policy,
         };
-        let config = config.clone();
+        let (config, metrics) = (config.clone(), notifications.metrics());
         let listeners =
-            async move { Ok(Listeners::open(&config, certificates, ports, files).await?) };
+            async move { Ok(Listeners::open(&config, certificates, ports, files, metrics).await?) };
         Ok(Self {
             cluster,
             listeners: on(io, listeners).await?,
             conductor,
             redfish,
+            notifications,
         })
     }
 
@@ -149,6 +158,7 @@ impl Process {
         self.conductor.drain(patience).await;
         self.listeners.close().await;
         self.conductor.stop().await;
+        self.notifications.stop().await;
         self.cluster
     }
 }

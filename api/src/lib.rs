@@ -12,6 +12,7 @@
 //! | `resource/` | what all resources have in common: fields, filters, pages, creating and patching |
 //! | `v1/` | the routes, and one file or folder per resource |
 //! | `admin/` | the admin endpoint and its page |
+//! | `notifications/` | the way of notifications to the message broker; their payloads are in `v1/` |
 //!
 //! Arrows: `v1` → `resource` → `cluster` → `http` ← `listen`, and nobody back.
 //!
@@ -26,6 +27,7 @@ mod cluster;
 mod http;
 mod listen;
 mod listeners;
+mod notifications;
 mod options;
 mod resource;
 mod traces;
@@ -42,6 +44,8 @@ pub use http::service::PublicApi;
 pub use listen::server::{ServeOptions, serve};
 pub use listen::tls::Certificate;
 pub use listeners::{Certificates, ListenError, Listeners, MachineFiles, answer_operator};
+pub use notifications::Notifications;
+pub use notifications::metrics::NotificationMetrics;
 pub use options::{ApiOptions, Auth};
 pub use traces::export as export_traces;
 pub use v1::routes::compatibility;

@@ -12,6 +12,7 @@ use crate::http::identity::{Peer, is_public};
 use crate::http::service::PublicApi;
 use crate::listen::server::{ServeOptions, serve};
 use crate::listen::tls::Certificate;
+use crate::notifications::metrics::NotificationMetrics;
 use crate::options::ApiOptions;
 use axum::body::{Body, Bytes};
 use axum::response::{IntoResponse as _, Response};
@@ -187,6 +188,7 @@ impl Listeners {
         certificates: Certificates,
         ports: ApiPorts,
         files: Option<MachineFiles>,
+        notifications: NotificationMetrics,
     ) -> BoxFuture<'_, Result<Self, ListenError>> {
         Box::pin(async move {
             let audit = match &config.log.audit_file {
@@ -215,6 +217,7 @@ impl Listeners {
                 ApiOptions::from(config),
             );
             api.register_metrics(&mut metrics);
+            notifications.register(&mut metrics);
             register_notifier_metrics(&mut metrics, ports.notifier.clone());
             register_power_metrics(&mut metrics, ports.power.clone());
             let token = AdminToken::of_conductor(config, &*ports.env.entropy);

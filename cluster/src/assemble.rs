@@ -124,7 +124,8 @@ pub(crate) async fn assemble(
     let (log_end, applied_before) = (opened.log_end(), opened.applied());
     let (store, log, state, vault) = Opened::start(opened, fatal.clone())?;
     let retirement = Retirement::new(&vault, fatal.clone());
-    let state_machine = StateMachine::new(state, store.clone(), sinks);
+    let state_machine = StateMachine::new(state, store.clone(), sinks)
+        .notifying(identity.conductor, identity.starts);
     let (view, applied) = (state_machine.view(), state_machine.applied());
 
     let tasks = TaskTracker::new();

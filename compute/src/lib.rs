@@ -4,6 +4,8 @@
 //! logins at other services. Retry policy is not here but in `model::outbox`: this crate answers each call once, within a bounded
 //! time, with a typed result. The one exception is a 401, after which it gets a fresh token and asks once more, since only it knows
 //! tokens. Secrets never reach an error, a log line or a `Debug` text.
+//!
+//! The client of RabbitMQ, `model::port::broker::Broker`, is here too.
 
 mod answer;
 mod auth;
@@ -15,6 +17,7 @@ mod identity;
 mod login;
 mod neutron;
 mod options;
+mod rabbit;
 mod rest;
 
 pub use cinder::CinderClient;
@@ -22,3 +25,4 @@ pub use client::NovaClient;
 pub use login::ServiceLogin;
 pub use neutron::NeutronClient;
 pub use options::{ComputeOptions, OptionsError};
+pub use rabbit::RabbitClient;

@@ -1,6 +1,7 @@
 //! [`Config`]: all sections together.
 
 use crate::machine;
+use crate::option::kinds::TransportUrl;
 use crate::option::raw::Raw;
 use crate::option::spec::{Section, Spec};
 use crate::problem::Place;
@@ -81,6 +82,10 @@ sections! {
     oslo_policy: PolicySection;
     /// `[notifier]`
     notifier: NotifierSection;
+    /// `[oslo_messaging_notifications]`
+    oslo_messaging_notifications: NotificationsSection;
+    /// `[oslo_messaging_rabbit]`
+    oslo_messaging_rabbit: RabbitSection;
     /// `[log]`
     log: LogSection;
 }
@@ -90,6 +95,19 @@ impl Config {
     #[must_use]
     pub fn host(&self) -> String {
         self.default.host.clone().unwrap_or_else(machine::host_name)
+    }
+
+    pub(crate) fn wants_notifications(&self) -> bool {
+        self.default.notification_level.is_some()
+            && self.oslo_messaging_notifications.driver != NotificationDriver::Noop
+    }
+
+    /// Where notifications go; `None` if none are sent.
+    #[must_use]
+    pub fn notification_url(&self) -> Option<&TransportUrl> {
+        let own = self.oslo_messaging_notifications.transport_url.as_ref();
+        own.or(self.default.transport_url.as_ref())
+            .filter(|_| self.wants_notifications())
     }
 
     /// Warnings about a valid configuration: former names, options without effect in this version, passwords without encryption, and cleaning

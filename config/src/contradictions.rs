@@ -1,6 +1,7 @@
 //! Options that are valid each but contradict each other: one table of rules.
 
 use crate::config::Config;
+use crate::option::kinds::AMQP_NAME_MAX;
 use crate::problem::{Place, Problem};
 use crate::sections::AuthStrategy;
 use std::collections::BTreeSet;
@@ -71,6 +72,34 @@ const RULES: &[Contradiction] = &[
             (set != 0 && set != files.len()).then(|| {
                 "`cluster.ca_file`, `cert_file` and `key_file` belong together: set all three or none"
                     .to_owned()
+            })
+        },
+    },
+    Contradiction {
+        keys: &[
+            ("DEFAULT", "transport_url"),
+            ("oslo_messaging_notifications", "transport_url"),
+            ("oslo_messaging_notifications", "driver"),
+            ("DEFAULT", "notification_level"),
+        ],
+        find: |config| {
+            (config.wants_notifications() && config.notification_url().is_none()).then(|| {
+                "`DEFAULT.notification_level` needs `oslo_messaging_notifications.transport_url`"
+                    .to_owned()
+            })
+        },
+    },
+    Contradiction {
+        keys: &[
+            ("DEFAULT", "control_exchange"),
+            ("DEFAULT", "versioned_notifications_topics"),
+        ],
+        find: |config| {
+            let max = AMQP_NAME_MAX - ".error".len();
+            let topics = config.default.versioned_notifications_topics.iter();
+            let mut names = topics.chain([&config.default.control_exchange]);
+            names.any(|name| !(1..=max).contains(&name.len())).then(|| {
+                format!("the names in `DEFAULT.control_exchange` and `versioned_notifications_topics` must have 1 to {max} bytes")
             })
         },
     },

@@ -692,7 +692,7 @@ pub fn leave_backup(node: &mut NodeRecord) {
     }
 }
 
-fn move_to(
+pub(crate) fn move_to(
     record: &mut NodeRecord,
     to: ProvisionState,
     target: Option<ProvisionState>,

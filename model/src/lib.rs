@@ -20,6 +20,7 @@ pub mod level;
 pub mod machine;
 pub mod mask;
 pub mod node;
+pub mod notification;
 pub mod object;
 pub mod outbox;
 pub mod ownership;

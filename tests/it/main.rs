@@ -19,6 +19,7 @@ mod keystone;
 mod live;
 mod locks;
 mod neutron;
+mod notifications;
 mod nova;
 mod operators;
 mod oracle;

@@ -189,8 +189,23 @@ impl<T: Item> Field<T> {
 
     /// Its value as it is, secrets included.
     pub(crate) fn value(&self, item: &T) -> Value {
+        self.value_for(item, &Look::PLAIN)
+    }
+
+    /// Its value as an administrator sees it.
+    pub(crate) fn masked_value(&self, item: &T) -> Value {
+        self.value_for(
+            item,
+            &Look {
+                masked: true,
+                ..Look::PLAIN
+            },
+        )
+    }
+
+    fn value_for(&self, item: &T, look: &Look<'_>) -> Value {
         let mut out = Out::with_capacity(256);
-        self.write(&mut out, item, &Look::PLAIN);
+        self.write(&mut out, item, look);
         // Every writer makes valid JSON; null would read as "unset".
         serde_json::from_slice(&out.into_bytes()).unwrap_or(Value::Null)
     }

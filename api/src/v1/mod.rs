@@ -10,6 +10,7 @@ mod events;
 mod inspection_rules;
 mod nodes;
 mod object;
+pub(crate) mod payloads;
 mod portgroups;
 mod ports;
 mod root;

@@ -197,7 +197,7 @@ mod tests {
         for (enabled, is_lost) in [("ironic-networking", false), ("neutron", true)] {
             let mut draft = Draft::of(&node, None).expect("fine");
             draft.compose(&node, &json!({"enabled_network_interfaces": [enabled]}));
-            assert_eq!(draft.loses_networks, is_lost);
+            assert_eq!(draft.notes.concat().contains("VLANs"), is_lost);
         }
     }
 

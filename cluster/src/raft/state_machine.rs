@@ -18,8 +18,9 @@ use crate::raft::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::watch;
 use baton_model::apply::apply;
 use baton_model::command::{Proposal, Refusal, Reply};
-use baton_model::ids::{LogIndex, Position};
+use baton_model::ids::{ConductorId, LogIndex, Position, StartCount};
 use baton_model::level::LEVEL;
+use baton_model::notification::apply_with_notifications;
 use baton_model::planted::planted;
 use baton_model::port::cluster::ChangeSink;
 use baton_model::state::{Change, ClusterState, StateView, Stored};
@@ -202,6 +203,8 @@ pub struct StateMachine {
     store: Store,
     fatal: FatalSender,
     sinks: Vec<Arc<dyn ChangeSink>>,
+    /// The process whose proposals cause notifications here.
+    notifies: Option<(ConductorId, StartCount)>,
     applied: watch::Sender<u64>,
     current: Arc<Mutex<Option<Snapshot>>>,
 }
@@ -219,9 +222,18 @@ impl StateMachine {
             fatal: store.fatal(),
             store,
             sinks,
+            notifies: None,
             applied: watch::Sender::new(applied),
             current: Arc::default(),
         }
+    }
+
+    /// Has the sinks notified of what this start of this conductor proposes.
+    #[must_use]
+    pub fn notifying(mut self, conductor: ConductorId, starts: StartCount) -> Self {
+        let is_wanted = self.sinks.iter().any(|sink| sink.wants_notifications());
+        self.notifies = is_wanted.then_some((conductor, starts));
+        self
     }
 
     /// The state for readers.
@@ -281,9 +293,14 @@ impl StateMachine {
             return Reply::Refused(Refusal::NoSuchNode);
         }
         let applied = catch_unwind(AssertUnwindSafe(|| {
-            apply(&mut self.view.write(), position, proposal)
+            let state = &mut self.view.write();
+            if self.notifies == Some((proposal.id.conductor, proposal.id.starts)) {
+                apply_with_notifications(state, position, proposal)
+            } else {
+                (apply(state, position, proposal), Vec::new())
+            }
         }));
-        let Ok(applied) = applied else {
+        let Ok((applied, notifications)) = applied else {
             tracing::error!(
                 log_index = index.0,
                 command = name,
@@ -294,6 +311,7 @@ impl StateMachine {
         };
         for sink in &self.sinks {
             sink.applied(index, &applied.changes);
+            notifications.iter().for_each(|one| sink.notify(one));
         }
         self.dirty.extend(applied.changes);
         applied.reply

@@ -1,7 +1,8 @@
 //! `[DEFAULT]`: the name of this conductor, API authentication, enabled drivers, and defaults for new nodes.
 
+use super::messaging::NotificationLevel;
 use crate::option::choice::choice;
-use crate::option::kinds::Group;
+use crate::option::kinds::{Group, TransportUrl};
 use crate::option::raw::Nothing;
 use crate::option::section::section;
 use std::path::PathBuf;
@@ -107,6 +108,14 @@ section! {
     default_conductor_group: Group = "", live;
     /// Resource class of a new node, unless the request sets one.
     default_resource_class: Option<String> = Nothing, live;
+    /// Lowest level of the notifications that baton sends to RabbitMQ. Failures have `error`, all others `info`. Unset: none are sent.
+    notification_level: Option<NotificationLevel> = Nothing;
+    /// Topics that get each notification.
+    versioned_notifications_topics: Vec<String> = ["ironic_versioned_notifications"], min(1);
+    /// Exchange to which notifications are sent.
+    control_exchange: String = "ironic";
+    /// Default of `oslo_messaging_notifications.transport_url`. baton uses RabbitMQ for nothing else.
+    transport_url: Option<TransportUrl> = Nothing;
     /// Ironic's option for rolling upgrades. baton does not need it: the cluster starts to use the features of a new version
     /// when all conductors run that version.
     pin_release_version: Option<String> = Nothing, planned;

@@ -1,4 +1,4 @@
-//! `[notifier]`: delivery of power events to Nova.
+//! `[notifier]`: delivery of power events to Nova, and of notifications to RabbitMQ.
 
 use crate::option::kinds::{Millis, Seconds};
 use crate::option::raw::Nothing;
@@ -6,6 +6,7 @@ use crate::option::section::section;
 
 section! {
     /// Delivery of power events to Nova. baton stores an event together with the power change and sends events in batches.
+    /// `backlog_mib` is for notifications to RabbitMQ.
     pub struct NotifierSection in "notifier";
     fixed because "the notifier is created when the conductor starts";
 
@@ -26,4 +27,7 @@ section! {
     compute_user: Option<String> = Nothing, ours;
     /// How long after a power change baton refuses such requests. Nova's own periodic power sync runs every 600 s by default.
     race_window: Seconds = 600, ours, range(0, 86_400);
+    /// Memory for notifications that RabbitMQ has not taken yet, in MiB. When it is full, baton drops new ones. A notification about a
+    /// node needs 2 to 5 KiB for each topic.
+    backlog_mib: u32 = 64, ours, range(1, 2048);
 }

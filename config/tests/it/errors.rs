@@ -19,8 +19,8 @@ port = 99999
 rack = "a"
 host = "b"
 
-[oslo_messaging_rabbit]
-rabbit_host = "r"
+[json_rpc]
+host_ip = "r"
 "#;
     assert_eq!(
         problems(text),
@@ -31,9 +31,33 @@ rabbit_host = "r"
             "baton.toml:6: `conductor.force_power_state_during_sync` = \"yes\" is not true or false",
             "baton.toml:9: `api.port` = 99999 is out of range: 0 to 65535",
             "baton.toml:12: unknown section `[conducter]`: did you mean `[conductor]`?",
-            "baton.toml:16: `[oslo_messaging_rabbit]` exists in Ironic but not in baton: baton has no message broker; conductors connect to each other directly, see `[cluster]`",
+            "baton.toml:16: `[json_rpc]` exists in Ironic but not in baton: conductors need no message broker; they connect to each other directly, see `[cluster]`",
         ]
     );
+}
+
+#[test]
+fn notifications_need_a_broker_and_names_that_it_takes() {
+    let level = "[DEFAULT]\nnotification_level = 'info'\n";
+    let long = format!(
+        "transport_url = 'rabbit://one'\ncontrol_exchange = '{}'",
+        "x".repeat(250)
+    );
+    for (more, cause) in [
+        ("", "needs `oslo_messaging_notifications.transport_url`"),
+        ("transport_url = 'amqp://me:hush@one'", "only RabbitMQ"),
+        (&long, "1 to 249 bytes"),
+    ] {
+        let found = problems(&format!("{level}{more}"));
+        assert!(
+            matches!(&found[..], [one] if one.contains(cause) && !one.contains("hush")),
+            "{found:?}"
+        );
+    }
+    let off = format!(
+        "{level}transport_url = 'rabbit://one'\n[oslo_messaging_notifications]\ndriver = 'noop'"
+    );
+    assert_eq!(parse(&off).expect("valid").notification_url(), None);
 }
 
 #[test]

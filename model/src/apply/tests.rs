@@ -2,6 +2,7 @@
 
 mod conductors;
 mod events;
+mod notifications;
 
 use super::*;
 use crate::command::{ConductorUp, DeleteNode, EventDone, EventOutcome, ProposalId};

@@ -3,6 +3,7 @@
 use super::BoxFuture;
 use crate::command::{Command, Reply, Session};
 use crate::ids::{ConductorId, Incarnation, LogIndex};
+use crate::notification::Notification;
 use crate::state::Change;
 use serde::Serialize;
 use uuid::Uuid;
@@ -42,6 +43,14 @@ pub trait ChangeSink: Send + Sync {
 
     /// The whole state was replaced.
     fn reset(&self, index: LogIndex);
+
+    /// Whether it has a use for [`ChangeSink::notify`]. If no sink has, no notifications are made.
+    fn wants_notifications(&self) -> bool {
+        false
+    }
+
+    /// A proposal of this process caused this. No other conductor is told, and no later start of this one.
+    fn notify(&self, _: &Notification) {}
 }
 
 /// What a member is in the consensus, as far as the asked conductor knows.

@@ -1,6 +1,7 @@
 //! The traits through which sibling crates meet. Implemented where the technology lives, joined in `src/wiring.rs`.
 
 pub mod agent;
+pub mod broker;
 pub mod cluster;
 pub mod compute;
 pub mod lease;

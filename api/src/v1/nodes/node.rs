@@ -39,6 +39,18 @@ impl Deref for Node {
     }
 }
 
+impl From<Arc<NodeRecord>> for Node {
+    /// Without what the rest of the state says about it.
+    fn from(record: Arc<NodeRecord>) -> Self {
+        Self {
+            record,
+            conductor: None,
+            reservation: None,
+            believed: None,
+        }
+    }
+}
+
 impl Item for Node {
     type Record = Arc<NodeRecord>;
     type Source = ();

@@ -4,10 +4,13 @@ mod composed;
 mod durations;
 mod notations;
 mod plain;
+mod transport_url;
 mod vlans;
 
 pub use durations::{Interval, Millis, Seconds};
 pub use notations::{FakeDelay, Group, HostPort, Peer};
+pub(crate) use transport_url::AMQP_NAME_MAX;
+pub use transport_url::{TransportHost, TransportUrl};
 pub use vlans::{PortVlans, Vlans};
 
 use super::raw::Raw;

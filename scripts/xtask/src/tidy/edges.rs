@@ -53,6 +53,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("bincode", &["baton-cluster"]),
     ("actix", &["baton-actors"]),
     ("actix-rt", &["baton-actors", "baton"]),
+    ("amqprs", &["baton-compute"]),
     ("axum", &["baton-api", "baton-bmc-sim"]),
     ("flate2", &["baton-deploy"]),
 ];

@@ -1,0 +1,67 @@
+//! A notification as the messages of oslo.messaging's driver `messagingv2`: one for each topic.
+
+use crate::http::ident::draw_uuid;
+use crate::v1::payloads::payload;
+use baton_config::sections::NotificationLevel;
+use baton_model::env::Entropy;
+use baton_model::notification::{Action, Notification, Status};
+use baton_model::port::broker::Message;
+use jiff::Timestamp;
+use serde_json::json;
+use std::sync::Arc;
+
+/// What all messages of a conductor have in common.
+pub(super) struct Envelope {
+    pub(super) host: String,
+    pub(super) topics: Vec<String>,
+    pub(super) entropy: Arc<dyn Entropy>,
+}
+
+/// The level of a notification, and its word.
+pub(super) const fn level(notification: &Notification) -> (NotificationLevel, &'static str) {
+    match notification.status {
+        Status::Error => (NotificationLevel::Error, "error"),
+        Status::Start | Status::End | Status::Success => (NotificationLevel::Info, "info"),
+    }
+}
+
+impl Envelope {
+    pub(super) fn messages(&self, notification: &Notification) -> Vec<Message> {
+        let Some((subject, payload)) = payload(notification) else {
+            return Vec::new();
+        };
+        let Notification {
+            action, status, at, ..
+        } = notification;
+        // Listeners filter by the names of Ironic's services.
+        let service = match action {
+            Action::Create | Action::Update | Action::Delete | Action::MaintenanceSet => "api",
+            Action::PowerSet(_) | Action::PowerStateCorrected(_) | Action::ProvisionSet { .. } => {
+                "conductor"
+            }
+        };
+        let (_, level) = level(notification);
+        let at = Timestamp::from_millisecond(at.0.cast_signed()).unwrap_or_default();
+        let mut message = json!({
+            "message_id": draw_uuid(&*self.entropy),
+            "publisher_id": format!("ironic-{service}.{}", self.host),
+            "event_type": format!("baremetal.{subject}.{}.{}", action.as_str(), status.as_str()),
+            "priority": level.to_uppercase(),
+            "timestamp": at.strftime("%Y-%m-%d %H:%M:%S%.6f").to_string(),
+            "payload": payload,
+        });
+        let for_topic = |topic| {
+            // A listener skips a message with the id of a recent one, also from another topic.
+            message["_unique_id"] = draw_uuid(&*self.entropy).simple().to_string().into();
+            let mut body =
+                json!({"oslo.version": "2.0", "oslo.message": message.to_string()}).to_string();
+            // The backlog is limited by the lengths.
+            body.shrink_to_fit();
+            Message {
+                queue: format!("{topic}.{level}"),
+                body,
+            }
+        };
+        self.topics.iter().map(for_topic).collect()
+    }
+}

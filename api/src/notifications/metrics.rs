@@ -1,0 +1,61 @@
+//! What became of notifications, for Prometheus and for the log. Each counts once for each topic.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use std::time::Duration;
+
+/// Least time between two lines about drops, so that an outage does not fill the log.
+const REPORT_EVERY: Duration = Duration::from_secs(10);
+
+/// The numbers of one conductor. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct NotificationMetrics {
+    pub(super) sent: Counter,
+    pub(super) dropped: Counter,
+    pub(super) waiting: Gauge,
+    /// How many of the dropped ones are in the log.
+    reported: Counter,
+}
+
+impl NotificationMetrics {
+    /// Makes them visible in a registry.
+    pub fn register(&self, registry: &mut Registry) {
+        registry.register(
+            "baton_notifications_sent",
+            "Notifications that RabbitMQ has confirmed",
+            self.sent.clone(),
+        );
+        registry.register(
+            "baton_notifications_dropped",
+            "Notifications that were too large, did not fit into the backlog, or were rejected by RabbitMQ",
+            self.dropped.clone(),
+        );
+        registry.register(
+            "baton_notifications_waiting",
+            "Notifications that RabbitMQ has not confirmed yet",
+            self.waiting.clone(),
+        );
+    }
+
+    /// Logs the drops since the last call.
+    pub(super) fn report(&self) {
+        let count = self.dropped.get().saturating_sub(self.reported.get());
+        if count > 0 {
+            self.reported.inc_by(count);
+            tracing::warn!(
+                event = "notifications_dropped",
+                count,
+                waiting = self.waiting.get(),
+                "dropped notifications; check the alarms and queue limits of RabbitMQ, and `notifier.backlog_mib`"
+            );
+        }
+    }
+
+    pub(super) async fn keep_reporting(&self) {
+        loop {
+            tokio::time::sleep(REPORT_EVERY).await;
+            self.report();
+        }
+    }
+}

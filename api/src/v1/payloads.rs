@@ -1,0 +1,173 @@
+//! The payloads of notifications: Ironic's versioned objects (`ironic/objects/*.py`), filled from the tables of the API.
+//!
+//! A version stands for a fixed set of fields, so a new field of the API does not appear here by itself. No policy is asked before
+//! somebody reads a payload, so more is masked than in the API.
+
+use super::nodes::fields::NODES;
+use super::object::Thing;
+use super::{allocations, chassis, deploy_templates, portgroups, ports, runbooks, volume};
+use crate::resource::item::Item;
+use crate::resource::table::Resource;
+use baton_model::mask::{MASK, is_secret_key, mask_body};
+use baton_model::notification::{Action, Notification, Subject};
+use baton_model::object::Kind;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+/// The fields of every payload.
+const COMMON: &str = "uuid created_at updated_at extra";
+
+/// The further fields of every payload of a node.
+const NODE: &str = "name description driver conductor_group resource_class owner lessee traits properties instance_uuid \
+    power_state target_power_state provision_state target_provision_state provision_updated_at clean_step deploy_step last_error \
+    maintenance maintenance_reason fault protected protected_reason retired retired_reason console_enabled disable_power_off \
+    boot_mode secure_boot inspection_started_at inspection_finished_at bios_interface boot_interface console_interface \
+    deploy_interface inspect_interface management_interface network_interface power_interface raid_interface rescue_interface \
+    storage_interface vendor_interface";
+
+/// The word for the subject in the event type, and the payload; `None` for a kind of record without notifications.
+pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
+    let (word, name, version, mut data) = match &notification.subject {
+        Subject::Node(node) => {
+            let (name, version, fields, mut data) = of_node(notification.action);
+            fill(
+                &mut data,
+                &NODES,
+                &Arc::clone(node).into(),
+                &[COMMON, NODE, fields],
+            );
+            ("node".to_owned(), format!("{name}Payload"), version, data)
+        }
+        Subject::Object(object) => {
+            let (name, version, resource, fields) = of_object(object.kind)?;
+            let mut data = json!({});
+            fill(
+                &mut data,
+                resource,
+                &Arc::clone(object).into(),
+                &[COMMON, fields],
+            );
+            // They are the login to the volume, under whatever keys its driver has.
+            if object.kind == Kind::VolumeTarget && data["properties"] != json!({}) {
+                data["properties"] = json!({"redacted_contents": MASK});
+            }
+            (
+                name.to_lowercase(),
+                format!("{name}CRUDPayload"),
+                version,
+                data,
+            )
+        }
+    };
+    mask_body(&mut data);
+    mask_settings_and_urls(&mut data);
+    let payload = json!({
+        "ironic_object.namespace": "ironic",
+        "ironic_object.name": name,
+        "ironic_object.version": version,
+        "ironic_object.data": data,
+    });
+    Some((word, payload))
+}
+
+/// Class, version, further fields of the node, and the fields of the action.
+fn of_node(action: Action) -> (&'static str, &'static str, &'static str, Value) {
+    match action {
+        Action::Create | Action::Update | Action::Delete => (
+            "NodeCRUD",
+            "1.15",
+            "chassis_uuid instance_info driver_info",
+            json!({}),
+        ),
+        Action::MaintenanceSet => ("Node", "1.17", "", json!({})),
+        Action::PowerSet(to) => ("NodeSetPowerState", "1.17", "", json!({"to_power": to})),
+        Action::PowerStateCorrected(from) => (
+            "NodeCorrectedPowerState",
+            "1.17",
+            "",
+            json!({"from_power": from}),
+        ),
+        Action::ProvisionSet {
+            verb,
+            from,
+            from_target,
+        } => (
+            "NodeSetProvisionState",
+            "1.18",
+            "instance_info driver_internal_info",
+            json!({
+                "event": verb.as_str(),
+                "previous_provision_state": from.as_str(),
+                "previous_target_provision_state": from_target.map(|state| state.as_str()),
+            }),
+        ),
+    }
+}
+
+/// Class, version, table and further fields.
+#[rustfmt::skip] // one kind per row
+fn of_object(kind: Kind) -> Option<(&'static str, &'static str, &'static Resource<Thing>, &'static str)> {
+    Some(match kind {
+        Kind::Port => ("Port", "1.8", &ports::PORTS,
+            "name description address node_uuid portgroup_uuid local_link_connection physical_network pxe_enabled is_smartnic vendor \
+             category available_for_dynamic_portgroup"),
+        Kind::Portgroup => ("Portgroup", "1.3", &portgroups::PORTGROUPS,
+            "name address node_uuid mode properties physical_network category standalone_ports_supported dynamic_portgroup"),
+        Kind::Chassis => ("Chassis", "1.0", &chassis::CHASSIS, "description"),
+        Kind::VolumeConnector => ("VolumeConnector", "1.0", &volume::CONNECTORS, "node_uuid type connector_id"),
+        Kind::VolumeTarget => ("VolumeTarget", "1.0", &volume::TARGETS, "node_uuid volume_type volume_id boot_index properties"),
+        Kind::Allocation => ("Allocation", "1.1", &allocations::ALLOCATIONS,
+            "name node_uuid state last_error owner resource_class traits candidate_nodes"),
+        Kind::DeployTemplate => ("DeployTemplate", "1.0", &deploy_templates::TEMPLATES, "name steps"),
+        Kind::Runbook => ("Runbook", "1.1", &runbooks::RUNBOOKS, "name description steps disable_ramdisk owner public traits"),
+        _ => return None,
+    })
+}
+
+fn fill<T: Item>(data: &mut Value, resource: &Resource<T>, item: &T, lists: &[&str]) {
+    let names = lists.iter().flat_map(|list| list.split_whitespace());
+    for field in names.filter_map(|name| resource.field(name)) {
+        data[field.name] = match field.masked_value(item) {
+            Value::String(time) if field.name.ends_with("_at") => {
+                time.replace("+00:00", "Z").into()
+            }
+            other => other,
+        };
+    }
+}
+
+/// Masks the secrets that no key names: BIOS settings such as `{"name": "AdminPassword", "value": …}`, and parts of URLs.
+fn mask_settings_and_urls(value: &mut Value) {
+    match value {
+        Value::Object(map) => {
+            if map
+                .get("name")
+                .and_then(Value::as_str)
+                .is_some_and(is_secret_key)
+            {
+                map.entry("value").and_modify(|value| *value = MASK.into());
+            }
+            map.values_mut().for_each(mask_settings_and_urls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(mask_settings_and_urls),
+        Value::String(text) if text.contains("://") => {
+            *text = text.split(' ').map(mask_url).collect::<Vec<_>>().join(" ");
+        }
+        _ => {}
+    }
+}
+
+/// Masks the login of a URL, and its query, which may be a signature.
+fn mask_url(word: &str) -> String {
+    let Some((scheme, rest)) = word.split_once("://") else {
+        return word.to_owned();
+    };
+    let (server, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    let server = server
+        .rsplit_once('@')
+        .map_or_else(|| server.to_owned(), |(_, host)| format!("{MASK}@{host}"));
+    match path.split_once('?') {
+        Some((path, _)) => format!("{scheme}://{server}{path}?{MASK}"),
+        None => format!("{scheme}://{server}{path}"),
+    }
+}

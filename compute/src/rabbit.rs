@@ -1,0 +1,193 @@
+//! The client of RabbitMQ. It publishes as oslo.messaging does: to a topic exchange, with a queue for each routing key, so that
+//! messages wait for a listener that comes later.
+
+mod channel;
+
+use amqprs::channel::{ExchangeDeclareArguments, QueueBindArguments, QueueDeclareArguments};
+use amqprs::connection::{Connection, OpenConnectionArguments};
+use amqprs::tls::TlsAdaptor;
+use amqprs::{FieldTable, FieldValue};
+use baton_config::sections::RabbitSection;
+use baton_config::tls::{self, CertificateError};
+use baton_config::{Config, TransportHost, TransportUrl};
+use baton_model::port::BoxFuture;
+use baton_model::port::broker::{Broker, Message};
+use channel::{Channel, RabbitError};
+use futures_util::FutureExt as _;
+use rustls::ClientConfig;
+use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// For the login at one server, which takes milliseconds. It leaves time for one lost answer of DNS (5 s).
+const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+
+/// A server that is silent for twice this long is left. RabbitMQ recommends 5 to 20 s.
+const HEARTBEAT_S: u16 = 10;
+
+/// For a batch at a server whose heartbeats arrive. RabbitMQ stops reading while it lacks memory or disk space, and another
+/// connection would only add another copy of the batch, so this is long.
+const PUBLISH_LIMIT: Duration = Duration::from_secs(600);
+
+/// The client of one RabbitMQ cluster. It has one connection at most.
+pub struct RabbitClient {
+    /// The first host is the one in use, or the next to try.
+    url: TransportUrl,
+    exchange: String,
+    options: RabbitSection,
+    tls: Option<Arc<ClientConfig>>,
+    /// What RabbitMQ shows in its list of connections.
+    name: String,
+    link: Option<Link>,
+}
+
+struct Link {
+    channel: Channel,
+    connection: Connection,
+    /// The queues that are known to be bound.
+    queues: BTreeSet<String>,
+}
+
+impl RabbitClient {
+    /// The client, not connected yet; `None` if no notifications are to be sent.
+    ///
+    /// # Errors
+    /// If a certificate or key of `[oslo_messaging_rabbit]` cannot be used.
+    pub fn from_config(config: &Config) -> Result<Option<Self>, CertificateError> {
+        let Some(url) = config.notification_url() else {
+            return Ok(None);
+        };
+        let options = &config.oslo_messaging_rabbit;
+        Ok(Some(Self {
+            url: url.clone(),
+            exchange: config.default.control_exchange.clone(),
+            options: options.clone(),
+            tls: options
+                .ssl
+                .then(|| tls_of(options).map(Arc::new))
+                .transpose()?,
+            name: format!("baton {}", config.host()),
+            link: None,
+        }))
+    }
+
+    async fn connect(&self, host: &TransportHost) -> Result<Link, RabbitError> {
+        let mut login =
+            OpenConnectionArguments::new(&host.name, host.port, &host.user, host.password.expose());
+        login
+            .virtual_host(&self.url.vhost)
+            .connection_name(&self.name)
+            .heartbeat(HEARTBEAT_S);
+        if let Some(tls) = &self.tls {
+            let name = host.name.trim_matches(['[', ']']).to_owned();
+            login.tls_adaptor(TlsAdaptor::new(Arc::clone(tls).into(), name));
+        }
+        let connection = Connection::open(&login).await.map_err(RabbitError::Login)?;
+        Ok(Link {
+            channel: Channel::open(&connection).await?,
+            connection,
+            queues: BTreeSet::new(),
+        })
+    }
+
+    /// Creates the exchange and this queue if they are missing, and binds them.
+    async fn declare(&self, link: &mut Link, name: &str) -> Result<(), RabbitError> {
+        let Link {
+            channel,
+            connection,
+            ..
+        } = link;
+        let durable = self.options.amqp_durable_queues || self.options.rabbit_quorum_queue;
+        let exchange = ExchangeDeclareArguments::new(&self.exchange, "topic")
+            .durable(durable)
+            .finish();
+        let outcome = channel.amqp.exchange_declare(exchange).await;
+        channel.declared(connection, outcome).await?;
+        let queue = QueueDeclareArguments::new(name)
+            .durable(durable)
+            .arguments(queue_arguments(&self.options))
+            .finish();
+        let outcome = channel.amqp.queue_declare(queue).await;
+        channel.declared(connection, outcome.map(drop)).await?;
+        let binding = QueueBindArguments::new(name, &self.exchange, name);
+        let outcome = channel.amqp.queue_bind(binding).await;
+        outcome.map_err(|error| channel.cause(error))
+    }
+
+    /// Publishes at one server. The connection is kept only after a success.
+    async fn publish_at(
+        &mut self,
+        host: &TransportHost,
+        batch: &[Message],
+    ) -> Result<usize, RabbitError> {
+        let mut link = match self.link.take().filter(|link| link.connection.is_open()) {
+            Some(link) => link,
+            None => within(CONNECT_LIMIT, self.connect(host)).await?,
+        };
+        let rejected = within(PUBLISH_LIMIT, async {
+            for message in batch {
+                if link.queues.insert(message.queue.clone()) {
+                    self.declare(&mut link, &message.queue).await?;
+                }
+            }
+            link.channel.publish(&self.exchange, batch).await
+        })
+        .await?;
+        self.link = Some(link);
+        Ok(rejected)
+    }
+}
+
+impl Broker for RabbitClient {
+    fn publish<'a>(&'a mut self, batch: &'a [Message]) -> BoxFuture<'a, Result<usize, String>> {
+        Box::pin(async move {
+            let mut errors = Vec::new();
+            for host in self.url.hosts.clone() {
+                match self.publish_at(&host, batch).await {
+                    Ok(rejected) => return Ok(rejected),
+                    Err(error) => errors.push(format!("{}:{}: {error}", host.name, host.port)),
+                }
+                self.url.hosts.rotate_left(1);
+            }
+            Err(errors.join("; "))
+        })
+    }
+}
+
+/// Bounds a use of the library, which also panics at some answers that it does not expect.
+fn within<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, RabbitError>>,
+) -> impl Future<Output = Result<T, RabbitError>> {
+    let work = AssertUnwindSafe(Box::pin(work)).catch_unwind();
+    tokio::time::timeout(limit, work).map(move |outcome| {
+        outcome
+            .map_err(|_| RabbitError::Silent(limit))?
+            .map_err(|_| RabbitError::Garbled)?
+    })
+}
+
+fn queue_arguments(options: &RabbitSection) -> FieldTable {
+    let mut table = FieldTable::new();
+    let mut set =
+        |name: &str, value| table.insert(name.try_into().expect("the name is short"), value);
+    if options.rabbit_quorum_queue {
+        set("x-queue-type", FieldValue::from("quorum"));
+        if let limit @ 1.. = options.rabbit_quorum_delivery_limit {
+            set("x-delivery-limit", FieldValue::l(limit.into()));
+        }
+    }
+    table
+}
+
+fn tls_of(options: &RabbitSection) -> Result<ClientConfig, CertificateError> {
+    let trust = tls::client(options.ssl_ca_file.as_deref(), false)?;
+    let Some(certificate) = &options.ssl_cert_file else {
+        return Ok(trust.with_no_client_auth());
+    };
+    let key = tls::private_key(options.ssl_key_file.as_ref().unwrap_or(certificate))?;
+    trust
+        .with_client_auth_cert(tls::certificates(certificate)?, key)
+        .map_err(|error| CertificateError::unusable(certificate, error))
+}

@@ -1,0 +1,192 @@
+//! An AMQP channel with publisher confirms. The library reports confirms and refusals to a callback; here they become results.
+
+use amqprs::callbacks::ChannelCallback;
+use amqprs::channel::{BasicPublishArguments, Channel as Amqp, ConfirmSelectArguments};
+use amqprs::connection::Connection;
+use amqprs::error::Error;
+use amqprs::{Ack, BasicProperties, Cancel, CloseChannel, Nack, Return};
+use baton_model::port::broker::Message;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The reply code for a declaration that differs from what exists.
+const PRECONDITION_FAILED: u16 = 406;
+
+/// Why one server did not take a batch.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RabbitError {
+    // RabbitMQ answers a wrong password by closing the connection.
+    #[error(
+        "could not log in ({0}): if RabbitMQ runs there, check user, password, virtual host and `ssl`"
+    )]
+    Login(Error),
+    #[error("no answer within {} s", .0.as_secs())]
+    Silent(Duration),
+    #[error("its answer could not be read")]
+    Garbled,
+    #[error("the connection was lost; the log of RabbitMQ may say why")]
+    Lost,
+    #[error("it answers {0} {1}")]
+    Refused(u16, String),
+}
+
+impl From<Error> for RabbitError {
+    /// After the login, the library says only which of its own queues is closed.
+    fn from(_: Error) -> Self {
+        Self::Lost
+    }
+}
+
+/// What the server has answered on a channel.
+#[derive(Default)]
+struct Answers {
+    /// The numbers of the messages without an answer.
+    open: BTreeSet<u64>,
+    /// Messages of the present batch that a queue did not take.
+    rejected: usize,
+    refusal: Option<(u16, String)>,
+    is_closed: bool,
+}
+
+pub(super) struct Channel {
+    pub(super) amqp: Amqp,
+    answers: watch::Sender<Answers>,
+    /// The server numbers the messages of a channel from 1.
+    published: u64,
+}
+
+impl Channel {
+    pub(super) async fn open(connection: &Connection) -> Result<Self, RabbitError> {
+        let amqp = connection.open_channel(None).await?;
+        let answers = watch::Sender::default();
+        amqp.register_callback(Callback(answers.clone())).await?;
+        amqp.confirm_select(ConfirmSelectArguments::new(false))
+            .await?;
+        Ok(Self {
+            amqp,
+            answers,
+            published: 0,
+        })
+    }
+
+    /// The refusal of the server that is behind an error, if there is one.
+    pub(super) fn cause(&self, error: Error) -> RabbitError {
+        match self.answers.borrow().refusal.clone() {
+            Some((code, text)) => RabbitError::Refused(code, text),
+            None => error.into(),
+        }
+    }
+
+    /// Takes the outcome of a declaration. What exists with other properties is used as it is, but the server has closed the channel.
+    pub(super) async fn declared(
+        &mut self,
+        connection: &Connection,
+        outcome: Result<(), Error>,
+    ) -> Result<(), RabbitError> {
+        match outcome.map_err(|error| self.cause(error)) {
+            Err(RabbitError::Refused(PRECONDITION_FAILED, _)) => {
+                *self = Self::open(connection).await?;
+                Ok(())
+            }
+            other => other,
+        }
+    }
+
+    /// Publishes all, and then waits for their confirms; how many were rejected.
+    pub(super) async fn publish(
+        &mut self,
+        exchange: &str,
+        batch: &[Message],
+    ) -> Result<usize, RabbitError> {
+        let properties = BasicProperties::default()
+            .with_content_type("application/json")
+            .with_content_encoding("utf-8")
+            .with_persistence(true)
+            .finish();
+        self.answers.send_modify(|answers| {
+            answers.open = (self.published + 1..).take(batch.len()).collect();
+            answers.rejected = 0;
+        });
+        for message in batch {
+            self.published += 1;
+            // It comes back if its queue was deleted, and the next connection creates the queue again.
+            let route = BasicPublishArguments::new(exchange, &message.queue)
+                .mandatory(true)
+                .finish();
+            let body = message.body.clone().into_bytes();
+            let outcome = self
+                .amqp
+                .basic_publish(properties.clone(), body, route)
+                .await;
+            outcome.map_err(|error| self.cause(error))?;
+        }
+        let mut answers = self.answers.subscribe();
+        let is_over = |answers: &Answers| answers.open.is_empty() || answers.is_closed;
+        let answers = answers
+            .wait_for(is_over)
+            .await
+            .map_err(|_| RabbitError::Lost)?;
+        match answers.refusal.clone() {
+            Some((code, text)) => Err(RabbitError::Refused(code, text)),
+            None if answers.open.is_empty() => Ok(answers.rejected),
+            None => Err(RabbitError::Lost),
+        }
+    }
+}
+
+impl Answers {
+    /// Notes the answer to one message, or to all up to it; how many these are.
+    fn settle(&mut self, number: u64, multiple: bool) -> usize {
+        let first = if multiple { 0 } else { number };
+        self.open.extract_if(first..=number, |_| true).count()
+    }
+}
+
+/// The library drops it when the channel or the connection ends.
+struct Callback(watch::Sender<Answers>);
+
+impl Callback {
+    fn refuse(&self, code: u16, text: &str) {
+        self.0
+            .send_modify(|answers| answers.refusal = Some((code, text.to_owned())));
+    }
+}
+
+impl Drop for Callback {
+    fn drop(&mut self) {
+        self.0.send_modify(|answers| answers.is_closed = true);
+    }
+}
+
+#[async_trait::async_trait]
+impl ChannelCallback for Callback {
+    async fn close(&mut self, _: &Amqp, close: CloseChannel) -> Result<(), Error> {
+        self.refuse(close.reply_code(), close.reply_text());
+        Ok(())
+    }
+
+    async fn cancel(&mut self, _: &Amqp, _: Cancel) -> Result<(), Error> {
+        Ok(())
+    }
+
+    async fn flow(&mut self, _: &Amqp, active: bool) -> Result<bool, Error> {
+        Ok(active)
+    }
+
+    async fn publish_ack(&mut self, _: &Amqp, ack: Ack) {
+        self.0.send_modify(|answers| {
+            answers.settle(ack.delivery_tag(), ack.mutiple());
+        });
+    }
+
+    async fn publish_nack(&mut self, _: &Amqp, nack: Nack) {
+        self.0.send_modify(|answers| {
+            answers.rejected += answers.settle(nack.delivery_tag(), nack.multiple());
+        });
+    }
+
+    async fn publish_return(&mut self, _: &Amqp, back: Return, _: BasicProperties, _: Vec<u8>) {
+        self.refuse(back.reply_code(), back.reply_text());
+    }
+}

@@ -1,0 +1,66 @@
+//! `[oslo_messaging_notifications]` and `[oslo_messaging_rabbit]`: the broker that gets notifications.
+
+use crate::option::choice::choice;
+use crate::option::kinds::TransportUrl;
+use crate::option::raw::Nothing;
+use crate::option::section::section;
+use std::path::PathBuf;
+
+choice! {
+    /// The lowest level of the notifications that are sent.
+    #[derive(PartialOrd, Ord)]
+    pub enum NotificationLevel {
+        /// All.
+        Debug = "debug",
+        /// All.
+        Info = "info",
+        /// Failures.
+        Warning = "warning",
+        /// Failures.
+        Error = "error",
+        /// None has this level.
+        Critical = "critical",
+    }
+}
+
+choice! {
+    /// How notifications are sent.
+    pub enum NotificationDriver {
+        /// In version 2 of the format of oslo.messaging.
+        MessagingV2 = "messagingv2",
+        /// Not at all.
+        Noop = "noop",
+    }
+}
+
+section! {
+    /// Where notifications go, if `DEFAULT.notification_level` is set.
+    pub struct NotificationsSection in "oslo_messaging_notifications";
+    fixed because "the client of RabbitMQ is created when the conductor starts";
+
+    /// Format of the messages. With `noop`, none are sent.
+    driver: NotificationDriver = "messagingv2";
+    /// The RabbitMQ servers: `rabbit://user:password@host:port,user:password@host:port/vhost`. Unset: `DEFAULT.transport_url`.
+    transport_url: Option<TransportUrl> = Nothing;
+}
+
+section! {
+    /// The connection to RabbitMQ, and how baton creates an exchange or a queue that is missing. Use the values that the listeners have.
+    pub struct RabbitSection in "oslo_messaging_rabbit";
+    fixed because "the client of RabbitMQ is created when the conductor starts";
+
+    /// Connect with TLS. The certificate of a server must be issued for its name in `transport_url`.
+    ssl: bool = false;
+    /// CA certificates for the servers, in PEM. Unset: those of the system.
+    ssl_ca_file: Option<PathBuf> = Nothing;
+    /// Client certificate, in PEM.
+    ssl_cert_file: Option<PathBuf> = Nothing;
+    /// Its private key. Unset: it is in `ssl_cert_file`.
+    ssl_key_file: Option<PathBuf> = Nothing;
+    /// The exchange and the queues survive a restart of RabbitMQ.
+    amqp_durable_queues: bool = false;
+    /// The queues are quorum queues. They and the exchange are then always durable.
+    rabbit_quorum_queue: bool = false;
+    /// How often a quorum queue delivers a message again before it drops it. 0: the default of RabbitMQ.
+    rabbit_quorum_delivery_limit: u32 = 0;
+}

@@ -1,0 +1,19 @@
+//! The message broker, which takes notifications. Implemented by `baton-compute`.
+
+use super::BoxFuture;
+
+/// One message.
+#[derive(Clone, Debug)]
+pub struct Message {
+    /// Its routing key, and the name of the queue that keeps it until somebody listens.
+    pub queue: String,
+    /// JSON.
+    pub body: String,
+}
+
+/// Publishes messages. Whether to try again is decided by the caller.
+pub trait Broker: Send {
+    /// Connects if necessary, and publishes these in their order, within a bounded time. Returns how many of them the broker has
+    /// rejected; it has taken the others. After an error, which is a text for operators, any of them may have arrived.
+    fn publish<'a>(&'a mut self, batch: &'a [Message]) -> BoxFuture<'a, Result<usize, String>>;
+}

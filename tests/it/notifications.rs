@@ -1,0 +1,26 @@
+//! Notifications, through the real RabbitMQ to a listener of oslo.messaging. The scripts have the steps.
+
+use std::path::Path;
+use std::process::Command;
+
+fn run(scenario: &str) {
+    let data = tempfile::tempdir().expect("a directory");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let status = Command::new(root.join(".venv/bin/python"))
+        .args(["-W", "ignore"])
+        .arg(root.join("tests/openstack/notifications.py"))
+        .args([scenario, env!("CARGO_BIN_EXE_baton")])
+        .arg(data.path())
+        .status();
+    assert!(status.expect("run `scripts/setup`").success());
+}
+
+#[test]
+fn each_change_is_heard_once_with_the_payload_of_ironic() {
+    run("events");
+}
+
+#[test]
+fn a_broker_in_trouble_delays_only_notifications() {
+    run("outages");
+}
