@@ -50,3 +50,14 @@ tests:
       - eval_time: 12m
         alertname: BatonSilent
         exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "No conductor answers Prometheus. Nothing is known of the machines.", runbook: docs/runbooks/lose-quorum-and-recover.md}}]
+  # Each conductor counts all nodes. A warning, or a part that is bad for one power sync, raises no alert.
+  - interval: 1m
+    input_series:
+      - {series: 'baton_nodes_unhealthy{health="Warning",instance="c1"}', values: "9x20"}
+      - {series: 'baton_nodes_unhealthy{health="Critical",instance="c1"}', values: "0 1 1 0 2x16"}
+      - {series: 'baton_nodes_unhealthy{health="Critical",instance="c2"}', values: "0 1 1 0 2x16"}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: BatonHardwareCritical}
+      - eval_time: 10m
+        alertname: BatonHardwareCritical
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "2 machines report critical hardware. `baton status` names them.", runbook: docs/health.md}}]

@@ -56,6 +56,13 @@ groups:
         annotations:
           summary: "{{ $value }} BMCs do not respond or refuse the login. Look for a common cause: network, password, firmware."
           runbook: docs/bad-bmcs.md
+      - alert: BatonHardwareCritical
+        expr: max(baton_nodes_unhealthy{health="Critical"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} machines report critical hardware. `baton status` names them."
+          runbook: docs/health.md
       - alert: BatonDeploymentsFail
         expr: max(delta(baton_nodes{provision_state="deploy failed"}[30m])) > 5
         labels: {severity: warning}

@@ -5,6 +5,7 @@ use crate::shared::Shared;
 use crate::sync_pool::GetStats;
 use baton_model::freshness::FreshnessReport;
 use baton_model::ids::ConductorId;
+use baton_model::machine::SensorDigest;
 use baton_model::port::BoxFuture;
 use baton_model::port::peer::Peers;
 use baton_model::port::power::{PowerReport, PowerReports, Told};
@@ -124,6 +125,10 @@ impl PowerReports for PowerReporter {
 
     fn corrected(&self) -> u64 {
         self.shared.corrected.load(Ordering::Relaxed)
+    }
+
+    fn sensors(&self) -> Vec<SensorDigest> {
+        self.shared.sensors().values().copied().collect()
     }
 
     fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, Told)>> {

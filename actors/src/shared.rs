@@ -8,7 +8,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::env::{Env, Mono};
 use baton_model::freshness::Freshness;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId};
-use baton_model::machine::Call;
+use baton_model::machine::{Call, SensorDigest};
 use baton_model::node::core::Knobs;
 use baton_model::pool::BlockPrefix;
 use baton_model::port::agent::Agents;
@@ -17,6 +17,7 @@ use baton_model::port::lease::{LeaseCheck, OwnLease};
 use baton_model::port::machine::Machines;
 use baton_model::port::node::{EndedWork, NodeGateway};
 use baton_model::state::StateView;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
@@ -147,6 +148,7 @@ pub struct Shared {
     knobs: RwLock<Arc<Knobs>>,
     freshness: Mutex<Freshness>,
     boot_times: Mutex<BootTimes>,
+    sensors: Mutex<BTreeMap<NodeId, SensorDigest>>,
     /// Machines that power sync has switched.
     pub(crate) corrected: AtomicU64,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
@@ -185,6 +187,7 @@ impl Shared {
             knobs: RwLock::new(knobs),
             freshness: Mutex::new(Freshness::new()),
             boot_times: Mutex::default(),
+            sensors: Mutex::default(),
             corrected: AtomicU64::new(0),
             gateway: OnceLock::new(),
             agents: OnceLock::new(),
@@ -261,6 +264,11 @@ impl Shared {
         self.freshness
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The last periodic sensor readings of the nodes owned here.
+    pub fn sensors(&self) -> MutexGuard<'_, BTreeMap<NodeId, SensorDigest>> {
+        self.sensors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How long machines take to boot. Held for a microsecond at a time.

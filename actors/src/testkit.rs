@@ -383,6 +383,7 @@ impl TestBmc {
         Ok(Answer::Power(PowerRead {
             power,
             session: self.own(&address).map(BmcSession::Ipmi),
+            health: None,
         }))
     }
 

@@ -6,6 +6,7 @@ mod import;
 mod nodes;
 mod power;
 mod screen;
+mod sensors;
 mod status;
 mod support;
 mod words;
@@ -206,7 +207,7 @@ impl Operator {
         Ok(if json {
             format!("{found:#}")
         } else {
-            words::node(&found)
+            words::node(&found, &sensors::lines(&self.sensors(node).await))
         })
     }
 

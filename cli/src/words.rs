@@ -77,7 +77,7 @@ pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> Stri
 }
 
 /// What a node does, waits for and went through.
-pub(super) fn node(node: &Value) -> String {
+pub(super) fn node(node: &Value, sensors: &[String]) -> String {
     let live = &node["live"];
     let mut lines = vec![format!("{} ({})", word(&node["name"]), word(&node["uuid"]))];
     let mut line = |name: &str, text: String| lines.push(format!("  {name:<12}{text}"));
@@ -88,6 +88,9 @@ pub(super) fn node(node: &Value) -> String {
     }
     line("state", word(&node["provision_state"]));
     line("power", power);
+    if let Some(health) = node["health"].as_str() {
+        line("health", health.to_owned());
+    }
     if node["maintenance"] == true {
         line(
             "maintenance",
@@ -134,6 +137,9 @@ pub(super) fn node(node: &Value) -> String {
                 "refused for user `{user}`; correct driver_info, or end the maintenance to try again"
             ),
         );
+    }
+    for (row, text) in sensors.iter().enumerate() {
+        line(if row == 0 { "sensors" } else { "" }, text.clone());
     }
     for event in list(&live["timeline"]) {
         lines.push(format!(
@@ -200,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_node_tells_what_it_waits_for() {
-        let text = node(&json!({
+        let known = json!({
             "name": "rack1-07", "uuid": "7f", "provision_state": "wait call-back", "power_state": "power on",
             "conductor": "c1", "last_error": null,
             "lock": {"purpose": "node deployment", "action": "deploy", "age_ms": 192_000, "request_id": "req-1"},
@@ -208,7 +214,8 @@ mod tests {
                 "waiting_for": "the machine to boot the ramdisk", "confirmed_age_ms": 3000,
                 "timeline": [{"at": "12:00", "what": "told the BMC: power on"}],
             },
-        }));
+        });
+        let text = node(&known, &[]);
         for part in [
             "deploy) for 3 min 12 s",
             "waits for   the machine",

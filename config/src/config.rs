@@ -56,6 +56,8 @@ sections! {
     ipmi: IpmiSection;
     /// `[redfish]`
     redfish: RedfishSection;
+    /// `[sensor_data]`
+    sensor_data: SensorDataSection;
     /// `[fake]`
     fake: FakeSection;
     /// `[deploy]`

@@ -54,10 +54,15 @@ impl Config {
     #[must_use]
     pub fn node_knobs(&self) -> Knobs {
         let conductor = &self.conductor;
+        let sensors = &self.sensor_data;
         Knobs {
             sync_interval: conductor.sync_power_state_interval,
             sync_retries_max: conductor.power_state_sync_max_retries,
             force: conductor.force_power_state_during_sync,
+            health: conductor.enable_health_monitoring,
+            sensor_interval: (sensors.send_sensor_data && sensors.enable_for_nodes)
+                .then_some(sensors.interval),
+            sensors_of_undeployed: sensors.enable_for_undeployed_nodes,
             recovery_interval: conductor.power_failure_recovery_interval,
             change_timeout: conductor.power_state_change_timeout,
             soft_timeout: conductor.soft_power_off_timeout,

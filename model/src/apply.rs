@@ -13,7 +13,7 @@ use crate::node::intent::Intent;
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Takeover, Verb};
 use crate::node::ramdisk;
-use crate::node::record::{NodeRecord, PowerSource, REQUESTS_REMEMBERED};
+use crate::node::record::{NodeRecord, Onsets, PowerSource, REQUESTS_REMEMBERED};
 use crate::node::steps::{leave_steps, step_of};
 use crate::object::Kind;
 use crate::object::rules::check_release;
@@ -557,6 +557,9 @@ impl Entry<'_> {
             record.revision = record.revision.next();
             if old.login_refused.is_some() && record.login_refused.is_none() {
                 record.login_reason = self.position.index;
+            }
+            if self.state.level() >= 2 {
+                record.onsets = Onsets::after(old, &record, self.at);
             }
             // An instance that goes takes its allocation with it, however it went.
             if let Some(allocation) = old

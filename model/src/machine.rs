@@ -14,6 +14,7 @@ mod error;
 mod indicator;
 mod inventory;
 mod power;
+mod sensor;
 
 pub use agent::{AgentCall, AgentFailure, AgentSteps, Flow, Network};
 pub use answer::{Answer, BmcIdentity, Findings, FoundPort, Inventory, PowerRead};
@@ -23,3 +24,7 @@ pub use command::BmcCommand;
 pub use error::{BmcError, ErrorClass};
 pub use indicator::{Component, Indicator, IndicatorState};
 pub use power::{PowerAction, PowerReading};
+pub use sensor::{
+    Health, Measure, Peaks, Sensor, SensorDigest, SensorKind, SensorPart, SensorReport,
+    SensorSource, Unit,
+};

@@ -14,6 +14,7 @@ mod doctor;
 mod failover;
 mod faults;
 mod fencing;
+mod health;
 mod identity;
 mod keystone;
 mod live;

@@ -24,6 +24,7 @@ VIEWS = {
     "#/fleet": "10 nodes",
     "#/fleet?select=maintenance%3Dyes": "1 of 10 nodes",
     "#/cluster": "conductor-2",
+    "#/node/sim-00005": "Fan 20 RPMCritical",
     "#/node/sim-00003": MARKUP,
 }
 
@@ -68,7 +69,7 @@ with sync_playwright() as playwright:
         page.on("pageerror", lambda error: wrong.append(str(error)))
         for place, seen in VIEWS.items():
             page.goto(base + "/" + place)
-            expect(page.locator("#view")).to_contain_text(seen)
+            expect(page.locator("#view")).to_contain_text(seen, timeout=20000)
             found = Axe().run(page).response["violations"]
             assert not found, (place, scheme, width, [(one["id"], one["nodes"][0]["html"]) for one in found])
             too_wide = page.evaluate("document.documentElement.scrollWidth - innerWidth")

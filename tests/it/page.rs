@@ -1,7 +1,7 @@
 //! The page for operators, as a browser shows it, and what Prometheus is told.
 
 use crate::rack::{Conductor, Place};
-use crate::support::{Dev, eventually, on_path};
+use crate::support::{Dev, eventually, exchange, on_path};
 use serde_json::json;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -11,6 +11,8 @@ use std::process::{Command, Stdio};
 fn the_page_works_in_a_browser() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start(10, data.path());
+    let fault = r#"{"kind": "broken", "part": "fan"}"#;
+    exchange(dev.control(), "PUT", "/v1/machines/5/faults", fault).expect("a fault");
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let tools = on_path(Path::new("keystone-manage")).expect("run scripts/setup");
     let mut browser = Command::new(tools.with_file_name("python3"))

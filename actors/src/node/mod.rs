@@ -90,7 +90,14 @@ impl NodeActor {
         };
         let written = written(&self.shared, &knobs, &record);
         let context = context(&self.shared, &knobs, &written, &record);
+        let digest = self.core.sensor_digest();
         let effects = self.core.step(context, input);
+        if digest != self.core.sensor_digest() {
+            match self.core.sensor_digest() {
+                Some(digest) => self.shared.sensors().insert(self.id, digest),
+                None => self.shared.sensors().remove(&self.id),
+            };
+        }
         let (watch, confirmed) = self.core.freshness(context);
         for effect in effects {
             self.carry_out(effect, ctx);
@@ -116,6 +123,7 @@ impl NodeActor {
 impl Drop for NodeActor {
     fn drop(&mut self) {
         self.shared.freshness().leave(self.id);
+        self.shared.sensors().remove(&self.id);
     }
 }
 

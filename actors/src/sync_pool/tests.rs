@@ -41,7 +41,7 @@ impl Handler<BmcReport> for Asker {
 
 fn read(power: PowerReading, session: Option<u32>) -> Answer {
     let session = session.map(BmcSession::Ipmi);
-    Answer::Power(PowerRead { power, session })
+    Answer::Power(PowerRead::new(power, session))
 }
 
 fn send(action: PowerAction) -> Call {

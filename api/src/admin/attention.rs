@@ -5,12 +5,12 @@
 
 use super::Admin;
 use super::fleet::{each_node, name};
+use super::trouble::Trouble;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
-use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::state::ConductorStatus;
 use serde::Serialize;
@@ -77,71 +77,6 @@ impl Group {
             names: self.names,
             select,
             help,
-        }
-    }
-}
-
-/// What is wrong with a node that nobody works on.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Trouble {
-    Login,
-    Fault(&'static str),
-    Failed(&'static str),
-    NotVerified,
-}
-
-impl Trouble {
-    fn of(node: &NodeRecord) -> Option<Self> {
-        let state = node.provision_state;
-        if node.login_refused.is_some() {
-            Some(Self::Login)
-        } else if let Some(fault) = node.fault.filter(|fault| *fault == Fault::Power) {
-            Some(Self::Fault(fault.as_str()))
-        } else if state.is_failed() {
-            Some(Self::Failed(state.as_str()))
-        } else {
-            let not_verified = state == ProvisionState::Enroll && node.last_error.is_some();
-            let fault = node.fault.map(|fault| Self::Fault(fault.as_str()));
-            fault.or(not_verified.then_some(Self::NotVerified))
-        }
-    }
-
-    fn what(self) -> String {
-        match self {
-            Self::Login => "login refused by the BMC".to_owned(),
-            Self::Fault(fault) => fault.to_owned(),
-            Self::Failed(state) => state.to_owned(),
-            Self::NotVerified => "not manageable yet".to_owned(),
-        }
-    }
-
-    fn select(self) -> String {
-        match self {
-            Self::Login => "error=*refused*".to_owned(),
-            Self::Fault(fault) => format!("fault={}", fault.replace(' ', "-")),
-            Self::Failed(state) => format!("state={}", state.replace(' ', "-")),
-            Self::NotVerified => "state=enroll error!=".to_owned(),
-        }
-    }
-
-    fn help(self) -> &'static str {
-        match self {
-            Self::Login => {
-                "Correct the user or the password in driver_info. If the BMC was corrected instead, run `baremetal node maintenance set`, then `unset`."
-            }
-            Self::Fault("power failure") => {
-                "Check the network and the power of the BMCs. The fault ends by itself when they respond."
-            }
-            Self::Failed(state) if state == ProvisionState::CleanFailed.as_str() => {
-                "Correct the cause, end the maintenance, then run `baremetal node manage` and `provide`."
-            }
-            Self::Failed(state) if state == ProvisionState::DeployFailed.as_str() => {
-                "Correct the cause, then deploy again, or run `baremetal node undeploy`."
-            }
-            Self::NotVerified => "Correct the cause, then run `baremetal node manage`.",
-            Self::Fault(_) | Self::Failed(_) => {
-                "`baton node NAME` shows what happened. Correct the cause, and ask for the operation again."
-            }
         }
     }
 }
@@ -308,13 +243,13 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
                 overdue.add(node, Some(intent.since));
             }
         }
-        if let Some(trouble) = Trouble::of(node) {
-            let key = (trouble, gist(trouble, node), network(node));
-            let since = match trouble {
-                Trouble::Failed(_) | Trouble::NotVerified => node.provision_updated_at,
-                Trouble::Login | Trouble::Fault(_) => node.updated_at,
+        for trouble in Trouble::of(node) {
+            let key = match trouble {
+                // Neither the last error nor the network has broken the hardware.
+                Trouble::Health(_) => (trouble, String::new(), None),
+                _ => (trouble, gist(trouble, node), network(node)),
             };
-            found.entry(key).or_default().add(node, since);
+            found.entry(key).or_default().add(node, trouble.since(node));
         }
     });
     if unowned.count > 0 {
@@ -351,6 +286,7 @@ mod tests {
     use super::*;
     use baton_model::ids::NodeId;
     use baton_model::json::Json;
+    use baton_model::node::provision::ProvisionState;
     use uuid::Uuid;
 
     #[test]
@@ -369,7 +305,7 @@ mod tests {
             node.last_error = Some(
                 format!("BMC 10.1.{network}.{number}:623 did not respond within 4995 ms").into(),
             );
-            let trouble = Trouble::of(&node).expect("it has a fault");
+            let trouble = Trouble::of(&node).next().expect("it has a fault");
             let key = (trouble, gist(trouble, &node), super::network(&node));
             let group: &mut Group = found.entry(key).or_default();
             group.add(&node, Some(WallMs(number.into())));

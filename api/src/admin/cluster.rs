@@ -2,6 +2,7 @@
 
 use super::Admin;
 use super::fleet::each_node;
+use super::trouble::bad_health;
 use crate::http::reply::Reply;
 use axum::extract::State;
 use baton_model::ids::ConductorId;
@@ -87,6 +88,7 @@ pub(super) struct Counts {
     power: BTreeMap<&'static str, u64>,
     pub(super) provision: BTreeMap<&'static str, u64>,
     pub(super) faults: BTreeMap<&'static str, u64>,
+    pub(super) unhealthy: BTreeMap<&'static str, u64>,
     pub(super) maintenance: u64,
     locked: u64,
     busy_power: u64,
@@ -106,6 +108,9 @@ impl Counts {
                 .or_default() += 1;
             if let Some(fault) = node.fault {
                 *counts.faults.entry(fault.as_str()).or_default() += 1;
+            }
+            if let Some(health) = bad_health(node) {
+                *counts.unhealthy.entry(health.as_str()).or_default() += 1;
             }
             counts.maintenance += u64::from(node.maintenance);
             counts.locked += u64::from(node.is_locked());

@@ -35,6 +35,8 @@ impl Collector for Fleet {
         for conductor in self.state.read().conductors().values() {
             *conductors.entry(status(conductor.status)).or_default() += 1;
         }
+        let mut unhealthy = BTreeMap::from([("Warning", 0), ("Critical", 0)]);
+        unhealthy.extend(counts.unhealthy);
         let report = self.cluster.report();
         let unowned = counts.owned.get(&None).copied().unwrap_or(0);
         for (name, help, number) in [
@@ -80,6 +82,12 @@ impl Collector for Fleet {
                 "Nodes with a fault, by kind",
                 "fault",
                 &counts.faults,
+            ),
+            (
+                "baton_nodes_unhealthy",
+                "Nodes outside maintenance whose hardware health is not OK",
+                "health",
+                &unhealthy,
             ),
         ] {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;

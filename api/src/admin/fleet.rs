@@ -3,6 +3,7 @@
 use super::Admin;
 use super::error::AdminError;
 use super::select::Selector;
+use super::trouble::Trouble;
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -59,7 +60,7 @@ struct Fleet {
     group: Vec<u32>,
     /// 0: unknown, 1: off, 2: on.
     power: Vec<u8>,
-    /// 0: nothing, 1: locked, 2: in maintenance, 3: has a fault or has failed.
+    /// 0: nothing, 1: locked, 2: in maintenance, 3: needs attention.
     care: Vec<u8>,
     /// Places of the nodes in maintenance, and of the protected ones.
     in_maintenance: Vec<usize>,
@@ -80,8 +81,8 @@ pub(super) fn name(node: &NodeRecord) -> Box<str> {
 }
 
 /// How much a node needs somebody.
-fn care(node: &NodeRecord) -> u8 {
-    if node.fault.is_some() || node.provision_state.is_failed() || node.login_refused.is_some() {
+pub(super) fn care(node: &NodeRecord) -> u8 {
+    if Trouble::of(node).next().is_some() {
         3
     } else if node.maintenance {
         2

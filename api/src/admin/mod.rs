@@ -23,8 +23,11 @@ pub(crate) mod power_metrics;
 mod rebalance;
 mod routes;
 mod select;
+mod sensor_metrics;
+mod sensors;
 mod staleness;
 mod token;
+mod trouble;
 mod watch;
 
 pub use auth::AdminToken;

@@ -7,7 +7,7 @@ use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use baton_model::machine::{Answer, Call};
+use baton_model::machine::{Answer, Call, Health};
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::{OwnedBy, owner_of};
 use baton_model::port::node::{NodeAnswer, NodeLive, NodeRequest};
@@ -80,6 +80,7 @@ pub(super) async fn show(
         }),
         "maintenance": node.maintenance,
         "fault": node.fault,
+        "health": node.health().map(Health::as_str),
         "last_error": node.last_error,
         "conductor": conductor,
         "conductor_why": why,

@@ -44,6 +44,7 @@ fn schema(example: &Value) -> Value {
             }
             let kind = match word.trim_end_matches('?') {
                 "int" => "integer",
+                "number" => "number",
                 "flag" => "boolean",
                 _ => "string",
             };

@@ -12,7 +12,7 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 8] = files! {
+static FILES: [(&str, &str, &str); 9] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "app.js": "text/javascript; charset=utf-8",
@@ -21,6 +21,7 @@ static FILES: [(&str, &str, &str); 8] = files! {
     "draw.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",
+    "sensors.js": "text/javascript; charset=utf-8",
 };
 
 /// Only our own files run, and they speak to this conductor only.

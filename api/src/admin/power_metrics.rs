@@ -10,7 +10,7 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
 
-/// Makes the freshness of the nodes owned here visible in a registry.
+/// Makes the freshness and the sensors of the nodes owned here visible in a registry.
 pub fn register_power_metrics(registry: &mut Registry, power: Arc<dyn PowerReports>) {
     registry.register_collector(Box::new(Freshness(power)));
 }
@@ -98,6 +98,6 @@ impl Collector for Freshness {
             let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             ConstGauge::new(count(number)).encode(metric)?;
         }
-        Ok(())
+        super::sensor_metrics::encode(&self.0.sensors(), &mut encoder)
     }
 }

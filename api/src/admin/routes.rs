@@ -1,6 +1,6 @@
 //! The paths of the admin endpoint: how each is asked, what for, and what it answers.
 //!
-//! An answer is described by an example with types in place of its values: `"int"`, `"text"`, `"flag"`, `"any"`. A type with a `?` can be
+//! An answer is described by an example with types in place of its values: `"int"`, `"number"`, `"text"`, `"flag"`, `"any"`. A type with a `?` can be
 //! null, and so can an object with the name `?`; a name with a `?` can be missing. `{"*": …}` has names that nobody knows
 //! beforehand. A name in parentheses is a former one, which is still there for programs that know no other. `openapi.json` is made
 //! of this, and a test holds real answers against it.
@@ -8,7 +8,7 @@
 use super::openapi::{document, operation};
 use super::{
     Admin, attention, bmcs, cluster, compute, conductors, fleet, locks, members, nodes, pins,
-    rebalance, staleness, watch,
+    rebalance, sensors, staleness, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
@@ -102,7 +102,7 @@ fn of_nodes(routes: Routes) -> Routes {
     let node = json!({
         "uuid": "text", "name": "text?", "driver": "text", "provision_state": "text", "power_state": "text?",
         "power_state_from": {"?": "", "cause": "text", "conductor": "text", "at": "text?"},
-        "maintenance": "flag", "fault": "text?", "last_error": "text?",
+        "maintenance": "flag", "fault": "text?", "health": "text?", "last_error": "text?",
         "conductor": "text?", "conductor_why": "text?", "(owner)": "text?", "(owned_by)": "text?",
         "pin": "text?", "epoch": "int", "revision": "int", "acted": {"?": "", "host": "text", "incarnation": "int"},
         "login_refused": {"?": "", "bmc": "text", "username": "text", "reason": "text"},
@@ -139,6 +139,13 @@ fn of_nodes(routes: Routes) -> Routes {
         .get("/admin/v1/nodes/{node}", "Everything that baton knows about a node beyond the Ironic API", node, nodes::show)
         .get("/admin/v1/nodes/{node}/redfish?path", "The Redfish resource at this path, as the BMC shows it",
             json!({"*": "any"}), nodes::resource)
+        .get("/admin/v1/nodes/{node}/sensors", "The last sensor readings, and the highest values over time.",
+            json!({
+                "read_at": "text?", "reading": "flag", "problem": "text?",
+                "sensors": [{"kind": "text", "name": "text", "health": "text?", "value": "number?", "unit": "text?"}],
+                "highest": [{"kind": "text", "unit": "text", "points": [{"at": "text?", "value": "number"}]}],
+            }),
+            sensors::show)
         .post("/admin/v1/nodes/{node}/sync", "Reads the power state now.", Value::Null, Value::Null, nodes::sync)
         .get("/admin/v1/watch", "Changes of nodes as server-sent events.", json!("text/event-stream"), watch::watch)
         .get("/admin/v1/locks", "All locked nodes, the oldest lock first, at most 1000.",

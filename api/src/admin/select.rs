@@ -4,6 +4,7 @@
 
 use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
+use baton_model::machine::Health;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord};
@@ -89,6 +90,7 @@ enum Of {
     State,
     Power,
     Fault,
+    Health,
     Maintenance,
     Locked,
     Conductor,
@@ -129,6 +131,10 @@ impl Of {
                 || "none".to_owned(),
                 |fault| fault.as_str().replace(' ', "-"),
             ),
+            Self::Health => node
+                .health()
+                .map_or("unknown", Health::as_str)
+                .to_lowercase(),
             Self::Maintenance => yes(node.maintenance).to_owned(),
             Self::Locked => yes(node.is_locked()).to_owned(),
             Self::Conductor => state.owner(node).map_or_else(
@@ -153,6 +159,7 @@ impl Of {
                 let all = Fault::ALL.iter().map(|one| one.as_str());
                 all.chain(["none"]).collect()
             }
+            Self::Health => vec!["ok", "warning", "critical", "unknown"],
             Self::Maintenance | Self::Locked => vec!["yes", "no"],
             Self::Conductor
             | Self::Group
@@ -165,10 +172,11 @@ impl Of {
     }
 }
 
-const KEYS: [(&str, Of); 10] = [
+const KEYS: [(&str, Of); 11] = [
     ("state", Of::State),
     ("power", Of::Power),
     ("fault", Of::Fault),
+    ("health", Of::Health),
     ("maintenance", Of::Maintenance),
     ("locked", Of::Locked),
     ("conductor", Of::Conductor),

@@ -5,6 +5,7 @@
 
 use super::Admin;
 use super::error::AdminError;
+use super::fleet::care;
 use crate::cluster::changes::Told;
 use axum::body::Body;
 use axum::extract::State;
@@ -78,6 +79,7 @@ fn event(state: &ClusterState, id: NodeId) -> Bytes {
         "target_power_state": node.target_power_state.map(|state| state.as_str()),
         "maintenance": node.maintenance,
         "fault": node.fault,
+        "care": care(node),
         "last_error": node.last_error,
         "instance_uuid": node.instance_uuid,
         "reservation": holder.map(|holder| state.host_of(holder)),

@@ -10,7 +10,9 @@ use baton_model::driver::BmcTarget;
 use baton_model::env::Mono;
 use baton_model::freshness::{Freshness, FreshnessReport, Watch};
 use baton_model::ids::{ConductorId, LogIndex};
-use baton_model::machine::{Answer as MachineAnswer, BmcError, Call, PowerRead, PowerReading};
+use baton_model::machine::{
+    Answer as MachineAnswer, BmcError, Call, PowerRead, PowerReading, SensorDigest,
+};
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{
     BackupParts, ChangeError, ClusterReport, ClusterStatus, Departure, MemberReport, MemberRole,
@@ -34,6 +36,10 @@ struct Reports(StateView);
 impl PowerReports for Reports {
     fn corrected(&self) -> u64 {
         7
+    }
+
+    fn sensors(&self) -> Vec<SensorDigest> {
+        Vec::new()
     }
 
     fn stale_after(&self) -> Duration {
@@ -95,6 +101,7 @@ impl Machines for SameBmc {
             let read = PowerRead {
                 power: PowerReading::On,
                 session: None,
+                health: None,
             };
             is_right
                 .then_some(MachineAnswer::Power(read))

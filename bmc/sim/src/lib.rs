@@ -32,6 +32,7 @@ pub mod ipmi;
 pub mod journal;
 pub mod machine;
 pub mod redfish;
+mod sensors;
 pub mod switch;
 
 pub use account::Account;

@@ -1,12 +1,12 @@
 //! Reads the JSON that a BMC sends. Every function here is total: whatever the bytes are, the outcome is a value or a
 //! reason, and what comes out is bounded.
 //!
-//! The power state has a parser of its own that looks at one field and skips the rest without allocating, because it
+//! The power state has a parser of its own that looks at two fields and skips the rest without allocating, because it
 //! runs for every machine every minute. Everything else is read once per machine and goes through `serde_json::Value`,
 //! whose nesting is limited to 128.
 
 use super::reset_type::{ResetSet, ResetType};
-use baton_model::machine::PowerReading;
+use baton_model::machine::{Health, PowerReading};
 use hyper::Uri;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
@@ -22,20 +22,35 @@ pub(super) const TEXT_CHARS_MAX: usize = 300;
 /// Most extended messages of one error that are shown; the first names the cause, the others repeat it.
 const MESSAGES_MAX: usize = 3;
 
-/// The power state in a ComputerSystem.
+/// The power state and the health in a ComputerSystem.
 ///
 /// # Errors
 /// What is wrong with the text, if it is no JSON object.
-pub(super) fn power_state(body: &[u8]) -> Result<PowerReading, String> {
+pub(super) fn power_and_health(body: &[u8]) -> Result<(PowerReading, Option<Health>), String> {
     #[derive(serde::Deserialize)]
     struct System {
         #[serde(rename = "PowerState", default)]
         power_state: Reading,
+        #[serde(rename = "Status", default)]
+        status: Value,
+    }
+    /// For a BMC whose `Status` cannot be read, because it is there twice, say.
+    #[derive(serde::Deserialize)]
+    struct OnlyPower {
+        #[serde(rename = "PowerState", default)]
+        power_state: Reading,
     }
     require_object(body)?;
-    serde_json::from_str::<System>(&text_of(body))
-        .map(|system| system.power_state.0)
+    let text = text_of(body);
+    serde_json::from_str(&text)
+        .map(|system: System| (system.power_state.0, health(&system.status)))
+        .or_else(|_| serde_json::from_str(&text).map(|only: OnlyPower| (only.power_state.0, None)))
         .map_err(|error| format!("not a JSON object: {error}"))
+}
+
+/// The health in a `Status`.
+pub(super) fn health(status: &Value) -> Option<Health> {
+    Health::from_word(status.get("Health")?.as_str()?)
 }
 
 /// A `PowerState` of any JSON type.

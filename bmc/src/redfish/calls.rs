@@ -27,7 +27,7 @@ impl RedfishClient {
                 } => Some(path),
                 _ => None,
             },
-            is_patient: *call != Call::ReadPower,
+            is_patient: !matches!(call, Call::ReadPower | Call::ReadSensors(_)),
             ..Turn::new(target, call.operation(), budget)
         };
         turn.within(async {
@@ -48,12 +48,13 @@ impl RedfishClient {
 impl Conversation<'_> {
     /// The power state, and the session that is open after the read.
     async fn power(&mut self) -> Result<Answer, BmcError> {
-        let power = self.read_power().await?;
+        let (power, health) = self.read_power().await?;
         let path = self.link.session_path();
         let session = path.map_or(BmcSession::Unbound, |path| BmcSession::Redfish(path.into()));
         Ok(Answer::Power(PowerRead {
             power,
             session: Some(session),
+            health,
         }))
     }
 
@@ -70,6 +71,7 @@ impl Conversation<'_> {
             Call::ReadIndicators => self.read_indicators().await.map(Answer::Indicators),
             Call::ReadSubscriptions => self.read_subscriptions().await.map(Answer::Subscriptions),
             Call::ReadResource(path) => self.read_resource(path).await.map(Answer::Resource),
+            Call::ReadSensors(source) => self.read_sensors(source).await.map(Answer::SensorPart),
             Call::Send {
                 session: BmcSession::Ipmi(_),
                 ..

@@ -47,7 +47,7 @@ pub(super) struct Conversation<'a> {
     pub(super) target: &'a RedfishTarget,
     /// What the caller wants, when it must end, and how many connections it took.
     pub(super) turn: &'a Turn<'a>,
-    /// Questions that the BMC stumbles on are asked again. The regular read of the power state is not: it comes again by itself.
+    /// Questions that the BMC stumbles on are asked again. Reads of the power state and of sensors are not: they come again.
     pub(super) is_patient: bool,
     /// The BMC has no session for us just now, and basic may stand in for this one turn.
     pub(super) basic_this_turn: bool,

@@ -33,6 +33,7 @@ mod pool;
 mod reset;
 mod reset_type;
 mod resource;
+mod sensors;
 mod session;
 mod stats;
 mod stream;

@@ -105,7 +105,7 @@ impl Conversation<'_> {
     /// A press of the button does the opposite of what is wanted where the machine is there already, so the state must
     /// be known, freshly.
     async fn is_there_before_a_press(&mut self, action: PowerAction) -> Result<bool, BmcError> {
-        let reading = self.read_power().await?;
+        let (reading, _) = self.read_power().await?;
         if reaches(action, reading) {
             return Ok(true);
         }
@@ -134,7 +134,7 @@ impl Conversation<'_> {
             action,
             PowerAction::On | PowerAction::Off | PowerAction::SoftOff
         ) {
-            let reading = self.read_power().await?;
+            let (reading, _) = self.read_power().await?;
             let says_so = reading == PowerReading::Unknown && says_already_there(action, &words);
             if reaches(action, reading) || says_so {
                 return Ok(Tried::Done);

@@ -1,7 +1,7 @@
 //! Finding the system to manage, and reading it. Sources: DSP0266 §Service root; DSP2046 ComputerSystem; the only-member
 //! rule and its text are sushy's.
 //!
-//! A read in steady state is one GET whose answer is looked at for one field. The first read of a BMC takes the whole
+//! A read in steady state is one GET whose answer is looked at for two fields. The first read of a BMC takes the whole
 //! resource in, so that a later command needs no read before it.
 
 use super::answer::{self, ResetAction};
@@ -9,7 +9,7 @@ use super::conversation::Conversation;
 use super::exchange::HttpAnswer;
 use super::resource::links;
 use crate::vendor::Vendor;
-use baton_model::machine::{BmcError, BmcIdentity, PowerReading};
+use baton_model::machine::{BmcError, BmcIdentity, Health, PowerReading};
 use hyper::{HeaderMap, Method, StatusCode, Uri};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -18,17 +18,19 @@ use tokio::time::Instant;
 const SHOWN_MAX: usize = 8;
 
 impl Conversation<'_> {
-    /// The power state.
-    pub(super) async fn read_power(&mut self) -> Result<PowerReading, BmcError> {
+    /// The power state and the health.
+    pub(super) async fn read_power(&mut self) -> Result<(PowerReading, Option<Health>), BmcError> {
         let body = if self.link.reset.is_none() {
             let system = Box::pin(self.read_system()).await?;
-            let text = serde_json::json!({ "PowerState": system.get("PowerState") }).to_string();
-            bytes::Bytes::from(text)
+            let fields =
+                serde_json::json!({"PowerState": system["PowerState"], "Status": system["Status"]});
+            bytes::Bytes::from(fields.to_string())
         } else {
             self.get_system().await?.body
         };
-        let reading = answer::power_state(&body).map_err(|reason| self.garbled(&reason))?;
-        Ok(self.settled(reading))
+        let (reading, health) =
+            answer::power_and_health(&body).map_err(|reason| self.garbled(&reason))?;
+        Ok((self.settled(reading), health))
     }
 
     /// Right after a restart was taken the machine still says "on" of the time before it.

@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 /// Budget of one call. Everything is local; the rest is for a machine that runs other tests too.
-const BUDGET: Duration = Duration::from_secs(10);
+pub(crate) const BUDGET: Duration = Duration::from_secs(10);
 /// Until when a condition must hold.
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -45,7 +45,7 @@ pub(crate) fn client() -> IpmiClient {
 }
 
 /// A running `ipmi_sim`. It ends with the test.
-struct Sim {
+pub(crate) struct Sim {
     child: Child,
     dir: TempDir,
     port: u16,
@@ -80,6 +80,11 @@ fn control_script(dir: &Path) -> String {
 
 impl Sim {
     async fn start() -> Self {
+        Self::with("").await
+    }
+
+    /// With further commands for its BMC.
+    pub(crate) async fn with(commands: &str) -> Self {
         let dir = TempDir::new().unwrap();
         let port = UdpSocket::bind("127.0.0.1:0")
             .and_then(|socket| socket.local_addr())
@@ -119,9 +124,11 @@ impl Sim {
         .unwrap();
         fs::write(
             at("machine.emu"),
-            "mc_setbmc 0x20\n\
+            format!(
+                "mc_setbmc 0x20\n\
              mc_add 0x20 0x21 no-device-sdrs 0x23 9 8 0x9f 0x0002a2 0xf02\n\
-             mc_enable 0x20\n",
+             {commands}mc_enable 0x20\n"
+            ),
         )
         .unwrap();
         let child = Command::new("ipmi_sim")
@@ -170,7 +177,7 @@ impl Sim {
         client.close(BUDGET).await;
     }
 
-    fn target(&self) -> Arc<IpmiTarget> {
+    pub(crate) fn target(&self) -> Arc<IpmiTarget> {
         self.target_of("admin", "secret", Some(CipherSuite::Three))
     }
 

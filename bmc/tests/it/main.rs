@@ -10,4 +10,5 @@ mod bad_bmcs;
 mod ipmi_farm;
 mod ipmi_sim;
 mod redfish;
+mod sensors;
 mod slow_ipmi;

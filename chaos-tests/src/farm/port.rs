@@ -146,6 +146,7 @@ impl FarmPort {
         Ok(Heard::Power(PowerRead {
             power: reading,
             session: Some(session),
+            health: None,
         }))
     }
 

@@ -75,8 +75,8 @@ section! {
     poweroff_in_cleanfail: bool = false, live, planned;
     /// Power off a node when servicing fails.
     poweroff_in_servicefail: bool = false, live, planned;
-    /// Read the health status from the BMC together with the power state.
-    enable_health_monitoring: bool = true, live, planned;
+    /// Keep the `health` of nodes up to date. It comes with the power state and costs no further request.
+    enable_health_monitoring: bool = true, live;
 
     // --- Timeouts of waiting states ---
     /// Maximum time between two heartbeats of the ramdisk in `wait call-back`.

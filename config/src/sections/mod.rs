@@ -19,6 +19,7 @@ mod neutron;
 mod notifier;
 mod nova;
 mod redfish;
+mod sensor_data;
 mod sync_pool;
 
 pub use admin::AdminSection;
@@ -40,4 +41,5 @@ pub use neutron::NeutronSection;
 pub use notifier::NotifierSection;
 pub use nova::NovaSection;
 pub use redfish::RedfishSection;
+pub use sensor_data::SensorDataSection;
 pub use sync_pool::SyncPoolSection;

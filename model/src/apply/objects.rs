@@ -108,9 +108,10 @@ impl Entry<'_> {
         };
         let serial = self.next_serial();
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
-        // Older versions do not write it.
+        // Older versions do not write these.
         if rows.is_empty() && self.state.level() >= 2 {
-            rows.extend(history::enforced(old, new, host, self.at, serial));
+            let enforced = history::enforced(old, new, host, self.at, serial);
+            rows.extend(enforced.or_else(|| history::health(old, new, host, self.at, serial)));
         }
         if rows.is_empty() {
             return;

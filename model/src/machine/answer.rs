@@ -5,6 +5,7 @@ use super::boot::{BootMode, BootState};
 use super::call::BmcSession;
 use super::indicator::Indicator;
 use super::power::PowerReading;
+use super::sensor::{Health, SensorPart, SensorReport};
 use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,12 @@ pub enum Answer {
     /// To `Agent`, with `FindVif`.
     #[serde(serialize_with = "Since::<2>::variant")]
     PhysicalNetworks(Vec<Box<str>>),
+    /// To `ReadSensors`, from the BMC: what this one source tells.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    SensorPart(SensorPart),
+    /// To `ReadSensors`, from the conductor of the node: what all sources have told.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Sensors(Box<SensorReport>),
 }
 
 /// What a read of the power state tells.
@@ -50,6 +57,21 @@ pub struct PowerRead {
     pub power: PowerReading,
     /// The session that is open with the BMC after the read, if it is known: the one that a command would leave in.
     pub session: Option<BmcSession>,
+    /// The health of the machine, if the same answer tells it.
+    #[serde(with = "Since::<2>")]
+    pub health: Option<Health>,
+}
+
+impl PowerRead {
+    /// A read that says nothing of health.
+    #[must_use]
+    pub const fn new(power: PowerReading, session: Option<BmcSession>) -> Self {
+        Self {
+            power,
+            session,
+            health: None,
+        }
+    }
 }
 
 /// What a BMC says about itself.

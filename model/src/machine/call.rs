@@ -2,6 +2,7 @@
 
 use super::agent::AgentCall;
 use super::command::BmcCommand;
+use super::sensor::SensorSource;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -37,6 +38,9 @@ pub enum Call {
     /// Reads the Redfish resource at this path as it is.
     #[serde(serialize_with = "Since::<2>::variant")]
     ReadResource(Box<str>),
+    /// Reads the sensors of one source.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    ReadSensors(SensorSource),
 }
 
 impl Call {
@@ -52,6 +56,7 @@ impl Call {
             Self::ReadIndicators => "get indicators",
             Self::ReadSubscriptions => "get subscriptions",
             Self::ReadResource(_) => "get resource",
+            Self::ReadSensors(_) => "get sensors",
             Self::Send { command, .. } => command.operation(),
             Self::EndSession(_) => "end session",
             Self::Agent(call) => call.operation(),
@@ -83,6 +88,7 @@ impl Call {
             | Self::ReadIndicators
             | Self::ReadSubscriptions
             | Self::ReadResource(_)
+            | Self::ReadSensors(_)
             | Self::Send { .. }
             | Self::Agent(_) => true,
             Self::ReadPower | Self::Identify | Self::ReadBoot | Self::EndSession(_) => false,

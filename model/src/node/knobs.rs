@@ -14,6 +14,12 @@ pub struct Knobs {
     pub sync_retries_max: u32,
     /// `force_power_state_during_sync`
     pub force: bool,
+    /// `enable_health_monitoring`
+    pub health: bool,
+    /// `[sensor_data]interval`; `None` if sensors are read only when somebody looks.
+    pub sensor_interval: Option<Duration>,
+    /// `[sensor_data]enable_for_undeployed_nodes`
+    pub sensors_of_undeployed: bool,
     /// `power_failure_recovery_interval`; `None` switches recovery off.
     pub recovery_interval: Option<Duration>,
     /// `power_state_change_timeout`
@@ -155,6 +161,9 @@ impl Default for Knobs {
             sync_interval: Some(Duration::from_secs(120)),
             sync_retries_max: 3,
             force: true,
+            health: true,
+            sensor_interval: None,
+            sensors_of_undeployed: false,
             recovery_interval: Some(Duration::from_secs(300)),
             change_timeout: Duration::from_secs(60),
             soft_timeout: Duration::from_secs(600),

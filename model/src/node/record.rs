@@ -9,7 +9,9 @@ use crate::ids::{
 };
 use crate::json::Json;
 #[cfg(feature = "next-version")]
-use crate::level::{NEXT, Since};
+use crate::level::NEXT;
+use crate::level::Since;
+use crate::machine::Health;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -101,6 +103,17 @@ pub struct RefusedLogin {
     pub reason: Box<str>,
 }
 
+/// When the troubles of a node began.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Onsets {
+    /// Since when the node has its `fault`.
+    pub fault: Option<WallMs>,
+    /// Since when its BMC refuses the login.
+    pub login: Option<WallMs>,
+    /// Since when it has its `health`, if that is a bad one.
+    pub health: Option<WallMs>,
+}
+
 /// One managed machine as every conductor knows it. A new field is one line here; see [`crate::level`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct NodeRecord {
@@ -132,6 +145,9 @@ pub struct NodeRecord {
     /// The entry of the log with the last reason to try the login: the node was created, its credentials were set, its
     /// maintenance was ended, a user asked for work after a refusal, or the login worked again.
     pub login_reason: LogIndex,
+    /// When its troubles began; see [`Onsets::of`].
+    #[serde(default, with = "Since::<2>")]
+    pub onsets: Option<Box<Onsets>>,
 
     /// `name`
     pub name: Option<Box<str>>,
@@ -252,6 +268,12 @@ impl NodeRecord {
     #[must_use]
     pub const fn wants_power_sync(&self) -> bool {
         !self.maintenance && !self.provision_state.is_excluded_from_power_sync()
+    }
+
+    /// `health`. It is among the kept fields, where every version looks for it.
+    #[must_use]
+    pub fn health(&self) -> Option<Health> {
+        Health::from_word(self.kept.get("health")?.trim_matches('"'))
     }
 
     /// Whether some work holds the node's lock.

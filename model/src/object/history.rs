@@ -3,6 +3,7 @@
 use super::{Kind, Object, SERIAL_BITS, made_id};
 use crate::ids::WallMs;
 use crate::json::Json;
+use crate::machine::Health;
 use crate::node::intent::IntentKind;
 use crate::node::power::show;
 use crate::node::provision::ProvisionState;
@@ -81,6 +82,22 @@ pub(crate) fn enforced(
     Some(row(old, new, host, at, serial, "INFO", &event))
 }
 
+/// What is left when the health of a machine turns bad, changes, or is good again.
+pub(crate) fn health(
+    old: &NodeRecord,
+    new: &NodeRecord,
+    host: &str,
+    at: WallMs,
+    serial: u64,
+) -> Option<Object> {
+    let (from, to) = (old.health(), new.health());
+    (from != to && from.max(to) > Some(Health::Ok)).then(|| {
+        let [from, to] = [from, to].map(|health| health.map_or("unknown", Health::as_str));
+        let event = format!("The health of the machine changed from {from} to {to}.");
+        row(old, new, host, at, serial, "INFO", &event)
+    })
+}
+
 fn row(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -97,7 +114,7 @@ fn row(
     let body = json!({
         "severity": severity,
         "event": event,
-        "event_type": if old.fault == new.fault {
+        "event_type": if old.fault == new.fault && old.health() == new.health() {
             event_type(old.provision_state)
         } else {
             MONITORING

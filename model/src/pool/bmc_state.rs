@@ -79,6 +79,8 @@ const PASSED_OVER_MAX: u8 = 7;
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// The same for a BMC that never answered.
 const LATE_UNKNOWN: Duration = Duration::from_millis(500);
+/// Budget of one call for sensors, and so the longest that another call waits behind it. It has room for an IPMI login.
+const SENSORS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl BmcState {
     pub(super) const fn new(node: NodeId, endpoint: Endpoint, now: Mono) -> Self {
@@ -122,10 +124,9 @@ impl BmcState {
     pub(super) fn candidates(&self) -> impl Iterator<Item = (Priority, JobId)> + '_ {
         let first = self.queue.first().map(|(priority, _)| *priority);
         let overdue = self.passed_over >= PASSED_OVER_MAX;
-        let favoured = self
-            .queue
-            .iter()
-            .find(|(priority, _)| overdue && Some(*priority) != first);
+        let favoured = self.queue.iter().find(|(priority, _)| {
+            overdue && Some(*priority) != first && *priority != Priority::Sensors
+        });
         favoured.into_iter().chain(self.queue.iter()).copied()
     }
 
@@ -169,7 +170,9 @@ impl BmcState {
                     } else {
                         probe_at
                     };
-                    if failures >= told.open_after && now < opens {
+                    // For sensors, one silence opens the breaker.
+                    let is_open = failures >= told.open_after || job.priority == Priority::Sensors;
+                    if is_open && now < opens {
                         return Gate::Shut(PoolRefusal::Silent {
                             last: Box::new(last.clone()),
                             failures,
@@ -385,6 +388,9 @@ impl BmcState {
 
     /// What the BMC may take for this job, all retransmissions and logins included.
     pub(super) fn timeout(&self, job: &Job, now: Mono, told: &PoolSettings) -> Duration {
+        if job.priority == Priority::Sensors {
+            return SENSORS_TIMEOUT;
+        }
         if job.call.is_laborious() {
             return told.walk_timeout;
         }
@@ -397,7 +403,7 @@ impl BmcState {
         };
         let learned = match (self.srtt_us, job.priority) {
             (0, Priority::User) => told.read_timeout_initial * FIRST_CONTACT,
-            (0, Priority::Recovery | Priority::Sync) => told.read_timeout_initial,
+            (0, _) => told.read_timeout_initial,
             (srtt, _) => {
                 let us = u64::from(srtt) * 2 + u64::from(self.deviation_us) * 8;
                 Duration::from_micros(us).max(told.read_timeout_min)

@@ -30,7 +30,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 /// The usual order, and the two orders of the starvation guard.
-const STRICT: [Class; CLASSES] = Class::all(Priority::ALL);
+const STRICT: [Class; CLASSES] = Class::all([Priority::User, Priority::Recovery, Priority::Sync]);
 const SYNC_FIRST: [Class; CLASSES] =
     Class::all([Priority::Sync, Priority::Recovery, Priority::User]);
 const RECOVERY_FIRST: [Class; CLASSES] =
@@ -393,13 +393,16 @@ impl<T> SyncPool<T> {
             waiting,
             scope,
         };
-        let waiting: usize = self.waiting.iter().sum();
+        // Waiting reads of sensors keep out only other reads of sensors.
+        let last = job.priority.max(Priority::Sync);
+        let queued = |state: &BmcState| state.queue.partition_point(|(one, _)| *one <= last);
+        let waiting: usize = self.waiting[..=last.index()].iter().sum();
         if waiting >= self.settings.queue_max {
             return Err(full(waiting, "in this conductor"));
         }
         match self.bmcs.get(&job.endpoint.bmc) {
-            Some(state) if state.queue.len() >= self.settings.queue_per_bmc_max => {
-                Err(full(state.queue.len(), "for this BMC"))
+            Some(state) if queued(state) >= self.settings.queue_per_bmc_max => {
+                Err(full(queued(state), "for this BMC"))
             }
             None if self.bmcs.len() >= self.settings.bmcs_max => {
                 Err(full(self.bmcs.len(), "for as many BMCs in this conductor"))

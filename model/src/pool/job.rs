@@ -16,13 +16,15 @@ pub enum Priority {
     Recovery,
     /// The regular read of the power state.
     Sync,
+    /// Sensors. They use only what nobody else wants, and their outcome opens and closes no breaker.
+    Sensors,
 }
 
 impl Priority {
     /// How many there are.
-    pub const COUNT: usize = 3;
+    pub const COUNT: usize = 4;
     /// All of them, most urgent first.
-    pub const ALL: [Self; Self::COUNT] = [Self::User, Self::Recovery, Self::Sync];
+    pub const ALL: [Self; Self::COUNT] = [Self::User, Self::Recovery, Self::Sync, Self::Sensors];
 
     /// Its place in [`Priority::ALL`].
     #[must_use]
@@ -31,6 +33,7 @@ impl Priority {
             Self::User => 0,
             Self::Recovery => 1,
             Self::Sync => 2,
+            Self::Sensors => 3,
         }
     }
 }
@@ -243,7 +246,7 @@ pub(super) const CLASSES: usize = LANES * Priority::COUNT;
 
 impl Class {
     pub(super) const fn new(lane: Lane, priority: Priority) -> Self {
-        Self(lane as u8 * 3 + priority as u8)
+        Self(lane as u8 * 4 + priority as u8)
     }
 
     pub(super) const fn index(self) -> usize {
@@ -251,7 +254,7 @@ impl Class {
     }
 
     pub(super) const fn lane(self) -> Lane {
-        if self.0 < 3 {
+        if self.index() < Priority::COUNT {
             Lane::Healthy
         } else {
             Lane::Suspect
@@ -259,10 +262,15 @@ impl Class {
     }
 
     pub(super) const fn is_user(self) -> bool {
-        self.0.is_multiple_of(3)
+        self.index().is_multiple_of(Priority::COUNT)
     }
 
-    pub(super) const fn all(order: [Priority; Priority::COUNT]) -> [Self; CLASSES] {
+    pub(super) const fn is_sensors(self) -> bool {
+        self.index() % Priority::COUNT == Priority::Sensors.index()
+    }
+
+    /// The classes of these priorities, and then those of sensors.
+    pub(super) const fn all(order: [Priority; Priority::COUNT - 1]) -> [Self; CLASSES] {
         let [a, b, c] = order;
         [
             Self::new(Lane::Healthy, a),
@@ -271,6 +279,8 @@ impl Class {
             Self::new(Lane::Suspect, b),
             Self::new(Lane::Healthy, c),
             Self::new(Lane::Suspect, c),
+            Self::new(Lane::Healthy, Priority::Sensors),
+            Self::new(Lane::Suspect, Priority::Sensors),
         ]
     }
 }

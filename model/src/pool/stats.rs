@@ -131,7 +131,7 @@ impl From<PoolStats> for PoolReport {
         Self {
             limit: count(stats.limit),
             in_flight: [stats.in_flight, stats.suspects_in_flight].map(count),
-            waiting: stats.waiting.map(count),
+            waiting: std::array::from_fn(|priority| count(stats.waiting[priority])),
             bmcs: count(stats.bmcs),
             silent: count(stats.silent),
             breakers_open: count(stats.breakers_open),

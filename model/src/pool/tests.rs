@@ -4,6 +4,7 @@ mod breakers;
 mod laws;
 mod network;
 mod order;
+mod sensors;
 
 use super::*;
 use crate::env::Mono;

@@ -4,6 +4,7 @@
 use super::BoxFuture;
 use crate::freshness::FreshnessReport;
 use crate::ids::{ConductorId, NodeId};
+use crate::machine::SensorDigest;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -74,6 +75,9 @@ pub trait PowerReports: Send + Sync {
 
     /// How many machines power sync has switched since this process started.
     fn corrected(&self) -> u64;
+
+    /// The last readings of each node owned here whose sensors are read periodically.
+    fn sensors(&self) -> Vec<SensorDigest>;
 
     /// The reports of all conductors that are not down, each with so many rows. One that does not answer within some seconds
     /// tells why.

@@ -223,8 +223,7 @@ export const fleet = ({ root, query }) => {
     const state = all.states.indexOf(changed.provision_state);
     all.state[at] = state < 0 ? all.states.push(changed.provision_state) - 1 : state;
     all.power[at] = { 'power on': 2, 'power off': 1 }[changed.power_state] ?? 0;
-    const fails = changed.fault || changed.provision_state.endsWith('failed') || changed.provision_state === 'error';
-    all.care[at] = fails ? 3 : changed.maintenance ? 2 : changed.reservation ? 1 : 0;
+    all.care[at] = changed.care;
     drawing ??= setTimeout(() => { drawing = null; draw(); follow(); }, 100);
   });
   const resized = new ResizeObserver(() => draw());

@@ -1,6 +1,7 @@
 // One machine: what it does, what it waits for, what happened, and what differs from another one.
 
 import { ask, confirm, drawer, el, section, since, span, table, tag, trouble } from './draw.js';
+import { healthTag, sensors } from './sensors.js';
 
 const VERBS = {
   enroll: ['manage'], manageable: ['provide', 'inspect'], available: ['manage'], 'clean failed': ['manage'],
@@ -55,6 +56,7 @@ export const machine = ({ root, rest: name }) => {
   const inspected = section('Hardware', 'as the last inspection found it', found);
   inspected.hidden = true;
   const drawHardware = drawer();
+  const readings = sensors();
   let other = '';
 
   const act = (text, method, where, body, needsReason) => el('button', {
@@ -85,6 +87,7 @@ export const machine = ({ root, rest: name }) => {
   root.replaceChildren(
     el('section', {}, title, facts, buttons),
     section('What was done and seen', null, timeline),
+    readings.root,
     section('History', null, history),
     inspected,
     section('Compare', 'only differences', form, compared));
@@ -94,8 +97,9 @@ export const machine = ({ root, rest: name }) => {
       // The Bare Metal API may want a token that this page does not have.
       let refused = null;
       const orNot = (asked) => asked.catch((error) => { refused = error.message; return null; });
-      const [known, record, events, ports] = await Promise.all([ask(`/admin/v1/nodes/${encodeURIComponent(name)}`),
+      const [known, measured, record, events, ports] = await Promise.all([ask(`/admin${path}`), ask(`/admin${path}/sensors`),
         orNot(ask(path)), orNot(ask(`${path}/history?detail=true`)), orNot(ask(`${path}/ports`))]);
+      readings.show(measured);
       const node = record ?? known;
       const bmc = node.driver_info?.redfish_address ?? node.driver_info?.ipmi_address;
       const macs = (ports?.ports ?? []).map((port) => port.address).join(', ');
@@ -116,6 +120,7 @@ export const machine = ({ root, rest: name }) => {
         fact('State', tag(state, tone), node.target_provision_state && ` on the way to ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
         fact('Power', node.power_state ?? 'unknown', node.target_power_state && ` on the way to ${node.target_power_state}`,
           live?.confirmed_age_ms != null && `, read ${span(live.confirmed_age_ms)} ago`),
+        known.health && fact('Health', healthTag(known.health)),
         node.maintenance && fact('Maintenance', tag(node.fault ?? 'set by hand', 'warn'), ` ${reason ?? ''}`),
         lock && fact('Doing', `${lock.purpose} (${lock.action}) for ${span(lock.age_ms)}`,
           lock.overdue ? ', beyond its time limit' : `, at most ${span(lock.remaining_ms)} more`),

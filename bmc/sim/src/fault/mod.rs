@@ -61,6 +61,22 @@ pub enum Repeated {
     Refused,
 }
 
+/// A part of a machine that can fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Part {
+    /// A fan stands still.
+    Fan,
+    /// The processor is too hot.
+    Cooling,
+    /// The power supply.
+    PowerSupply,
+    /// The disk.
+    Disk,
+    /// A memory module.
+    Memory,
+}
+
 /// One injected misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
@@ -163,6 +179,11 @@ pub enum Fault {
     OneRequest,
     /// Its serial number was never written: bytes that are no text.
     NoSerial,
+    /// A part of the machine has failed, and the sensors say so.
+    Broken {
+        /// Which.
+        part: Part,
+    },
 }
 
 const fn always() -> f64 {
@@ -198,6 +219,7 @@ pub enum FaultKind {
     SlowMedia,
     OneRequest,
     NoSerial,
+    Broken,
 }
 
 /// Why a fault cannot be injected.
@@ -258,6 +280,7 @@ impl Fault {
             Self::SlowMedia { .. } => FaultKind::SlowMedia,
             Self::OneRequest => FaultKind::OneRequest,
             Self::NoSerial => FaultKind::NoSerial,
+            Self::Broken { .. } => FaultKind::Broken,
         }
     }
 
@@ -313,6 +336,7 @@ impl Fault {
             | Self::ChangedCertificate
             | Self::OldTls
             | Self::OneRequest
+            | Self::Broken { .. }
             | Self::NoSerial => Ok(()),
         }
     }

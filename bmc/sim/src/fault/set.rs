@@ -1,6 +1,6 @@
 //! The faults that one BMC carries, and what they make of its answers.
 
-use super::{FAULT_MS_MAX, Fault, FaultKind, Repeated, Spread};
+use super::{FAULT_MS_MAX, Fault, FaultKind, Part, Repeated, Spread};
 use crate::account::Lockout;
 use crate::draw::Draw;
 use baton_model::env::Mono;
@@ -171,6 +171,15 @@ impl Faults {
             _ => None,
         })
         .unwrap_or_default()
+    }
+
+    /// The part of the machine that has failed.
+    #[must_use]
+    pub fn broken(&self) -> Option<Part> {
+        self.find(|fault| match fault {
+            Fault::Broken { part } => Some(part),
+            _ => None,
+        })
     }
 
     fn find<T>(&self, of: impl Fn(Fault) -> Option<T>) -> Option<T> {

@@ -1,8 +1,9 @@
 //! What a simulated BMC answers to IPMI commands: the few that work outside of a session, and those inside one.
 
-use super::SUITES;
 use super::session::Active;
+use super::{SUITES, sensors};
 use crate::core::Core;
+use crate::fault::Part;
 use crate::journal::{Origin, Outcome, Via};
 use baton_bmc::ipmi::wire::code::CompletionCode;
 use baton_bmc::ipmi::wire::command::{
@@ -23,8 +24,8 @@ const SET_BOOT_OPTIONS: u8 = 0x08;
 const GET_BOOT_OPTIONS: u8 = 0x09;
 /// Boot flags, parameter 5 (table 28-14).
 const BOOT_FLAGS: u8 = 5;
-/// The longest answer here, Get System GUID, is 16 bytes; a page of cipher suites is 17.
-const DATA_MAX: usize = 24;
+/// The longest answer here: a whole sensor data record, and the id of the next one.
+const DATA_MAX: usize = 66;
 
 /// Cold and Warm Reset (IPMI 2.0 §20.2, §20.3).
 const RESETS: [u8; 2] = [0x02, 0x03];
@@ -136,6 +137,9 @@ pub(super) fn inside(
             _other => {}
         }
     }
+    if let Some(data) = sensors::answer(core, now, request) {
+        return Answer::data_of(&data);
+    }
     if request.netfn == NetFn::APP && RESETS.contains(&request.command) {
         // It is back before anybody could notice, but for its sessions.
         return if allowed(active, Privilege::Administrator) {
@@ -218,9 +222,13 @@ fn chassis_status(core: &mut Core, now: Mono) -> Answer {
         PowerReading::Off | PowerReading::PoweringOn => false,
         PowerReading::Unknown => return Answer::code(CompletionCode::INITIALIZING),
     };
+    let broken = core.faults.broken();
     let status = ChassisStatus {
         power_on,
         restore_policy: 1,
+        power_fault: broken == Some(Part::PowerSupply),
+        drive_fault: broken == Some(Part::Disk),
+        cooling_fault: matches!(broken, Some(Part::Fan | Part::Cooling)),
         ..ChassisStatus::default()
     };
     Answer::data_of(&status.encode())

@@ -7,6 +7,7 @@
 
 mod commands;
 mod open;
+mod sensors;
 mod session;
 #[cfg(test)]
 mod tests;

@@ -16,6 +16,7 @@ pub mod parts;
 pub mod personality;
 pub mod recorded;
 mod resource;
+mod sensors;
 pub mod session;
 mod system;
 #[cfg(test)]
@@ -229,6 +230,11 @@ impl RedfishFace {
             }
             (("Chassis", Some(id), None), (None, None)) if id == person.chassis => {
                 self.chassis(core, now, request)
+            }
+            (("Chassis", Some(id), Some(name @ ("Thermal" | "Power"))), (None, None))
+                if id == person.chassis =>
+            {
+                only_get(request, || sensors::resource(core, now, prefix, name))
             }
             (("SessionService", None, None), _) => {
                 let limits = core.limits;

@@ -4,6 +4,8 @@ use super::ROOT;
 use super::message::{Answer, Request};
 use super::resource::only_get;
 use crate::core::Core;
+use crate::fault::Part;
+use crate::sensors::health_of;
 use serde_json::{Value, json};
 
 /// Network interfaces of each machine; the last one is switched off.
@@ -59,6 +61,7 @@ pub(super) fn answer(
             "@odata.type": "#Drive.v1_12_0.Drive", "Id": "1", "Name": "Disk 1",
             "CapacityBytes": 480_u64 << 30, "MediaType": "SSD", "Manufacturer": "Baton",
             "Model": "Simulated Disk", "SerialNumber": format!("DISK{:07}", core.number),
+            "Status": {"State": "Enabled", "Health": health_of(core, Part::Disk).as_str()},
         })),
         _ => None,
     };

@@ -85,6 +85,8 @@ pub(super) fn chassis(core: &Core, prefix: &str, power: PowerReading, lit: bool)
         "Id": p.chassis, "Name": "Chassis", "ChassisType": "RackMount",
         "Manufacturer": p.vendor, "Model": p.model, "PowerState": power_state(power),
         "LocationIndicatorActive": lit,
+        "Thermal": {"@odata.id": format!("{prefix}{ROOT}/Chassis/{}/Thermal", p.chassis)},
+        "Power": {"@odata.id": format!("{prefix}{ROOT}/Chassis/{}/Power", p.chassis)},
         "Status": {"State": "Enabled", "Health": "OK"},
         "Links": {"ComputerSystems": [{"@odata.id": format!("{prefix}{ROOT}/Systems/{}", p.system)}]},
     })

@@ -5,8 +5,9 @@ use super::message::{Answer, Request};
 use super::resource::{chassis, only_get};
 use super::{Caller, ROOT, RedfishFace, parts};
 use crate::core::Core;
-use crate::fault::FaultKind;
+use crate::fault::{FaultKind, Part};
 use crate::journal::Outcome;
+use crate::sensors::health_of;
 use baton_model::env::Mono;
 use baton_model::machine::{PowerAction, PowerReading};
 use hyper::Method;
@@ -245,7 +246,16 @@ fn write_system(
         serial(number),
         Uuid::from_bytes(core.guid())
     )?;
-    out.push_str(r#""Status":{"State":"Enabled","Health":"OK","HealthRollup":"OK"},"#);
+    let health = core.faults.broken().map_or("OK", |_| "Critical");
+    write!(
+        out,
+        r#""Status":{{"State":"Enabled","Health":"{health}","HealthRollup":"{health}"}},"#
+    )?;
+    write!(
+        out,
+        r#""MemorySummary":{{"TotalSystemMemoryGiB":64,"Status":{{"HealthRollup":"{}"}}}},"#,
+        health_of(core, Part::Memory).as_str()
+    )?;
     let settings = p.habits.boot_settings;
     write!(out, r#""Boot":{{"BootSourceOverrideMode":"{}""#, boot.mode)?;
     if settings.is_none_or(|settings| settings.in_system) {
@@ -278,9 +288,7 @@ fn write_system(
         )?;
     }
     write!(out, r#","IndicatorLED":"{}""#, boot.led)?;
-    out.push_str(
-        r##","ProcessorSummary":{"Count":2},"MemorySummary":{"TotalSystemMemoryGiB":64},"Actions":{"#ComputerSystem.Reset":{"##,
-    );
+    out.push_str(r##","ProcessorSummary":{"Count":2},"Actions":{"#ComputerSystem.Reset":{"##);
     write!(
         out,
         r#""target":"{prefix}{ROOT}/Systems/{}/Actions/ComputerSystem.Reset","ResetType@Redfish.AllowableValues":["#,

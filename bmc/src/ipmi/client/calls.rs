@@ -1,12 +1,15 @@
 //! One call of the port is one or a few commands of IPMI.
 
 use super::IpmiClient;
+use super::sensors::SensorCall;
 use crate::ipmi::session::{Job, refusal::Refusal};
+use crate::ipmi::wire::command::ChassisStatus;
 use crate::ipmi::wire::raw::RawCommand;
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::{Answer, BmcCommand, BmcError, BmcSession, Call, PowerRead};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 impl IpmiClient {
     /// Makes one call.
@@ -26,15 +29,26 @@ impl IpmiClient {
         };
         match call {
             Call::ReadPower => {
-                let power = self.power_state(target, budget).await?;
+                let status = self.ask(target, Job::PowerState, ChassisStatus::decode, budget);
+                let status = status.await?;
                 let ids = self.session_ids(target);
                 Ok(Answer::Power(PowerRead {
-                    power,
+                    power: status.power(),
+                    health: status.health(),
                     session: ids.map(|ids| BmcSession::Ipmi(ids.bmc)),
                 }))
             }
             Call::Identify => self.identify(target, budget).await.map(Answer::Identity),
             Call::ReadBoot => self.boot_state(target, budget).await.map(Answer::Boot),
+            Call::ReadSensors(source) => {
+                let call = SensorCall {
+                    client: self,
+                    target,
+                    deadline: Instant::now() + budget,
+                };
+                // Boxed: every read of the power state would carry its size.
+                Box::pin(call.read(source)).await.map(Answer::SensorPart)
+            }
             Call::ReadFirmware
             | Call::ReadInventory
             | Call::ReadIndicators

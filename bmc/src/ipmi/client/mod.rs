@@ -8,6 +8,7 @@ mod calls;
 mod console;
 mod lru;
 mod resolve;
+mod sensors;
 mod shard;
 mod table;
 

@@ -23,6 +23,8 @@ pub enum Job {
     SetBoot(BootOption, Option<u32>),
     /// Send bytes as they are, in the open session with this BMC-side id if one is named.
     Raw(RawCommand, Option<u32>),
+    /// Ask something about sensors. It changes nothing.
+    Sensors(RawCommand),
     /// Make sure that a session is open.
     Open,
     /// End another session of this BMC by its BMC-side id.
@@ -63,6 +65,7 @@ impl Job {
             Self::SetBoot(..) => "set boot device",
             Self::Raw(RawCommand::COLD_RESET | RawCommand::WARM_RESET, _) => "mc reset",
             Self::Raw(..) => "raw",
+            Self::Sensors(_) => "get sensors",
             Self::Open => "open session",
             Self::CloseById(_) | Self::Close => "close session",
         }
@@ -85,6 +88,7 @@ impl Job {
             Self::PowerState
             | Self::Identify
             | Self::GetBoot
+            | Self::Sensors(_)
             | Self::SetBoot(..)
             | Self::Open
             | Self::CloseById(_)
@@ -101,6 +105,7 @@ impl Job {
             | Self::Control(_)
             | Self::Identify
             | Self::GetBoot
+            | Self::Sensors(_)
             | Self::Open
             | Self::CloseById(_)
             | Self::Close => None,
@@ -110,7 +115,7 @@ impl Job {
     /// The privilege level its command needs (appendix G).
     pub(super) const fn privilege(self) -> Privilege {
         match self {
-            Self::PowerState | Self::Identify => Privilege::User,
+            Self::PowerState | Self::Identify | Self::Sensors(_) => Privilege::User,
             Self::Control(_) | Self::ControlIn(..) | Self::GetBoot | Self::SetBoot(..) => {
                 Privilege::Operator
             }
@@ -129,7 +134,7 @@ impl Job {
             Self::Identify => Some(Command::GetDeviceId),
             Self::GetBoot => Some(Command::GetBootFlags),
             Self::SetBoot(option, _) => Some(Command::SetBootOption(option)),
-            Self::Raw(raw, _) => Some(Command::Raw(raw)),
+            Self::Raw(raw, _) | Self::Sensors(raw) => Some(Command::Raw(raw)),
             Self::Open => None,
             Self::CloseById(id) => Some(Command::CloseSession(id)),
             Self::Close => Some(Command::CloseSession(own)),

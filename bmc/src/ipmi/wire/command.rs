@@ -11,7 +11,7 @@ use super::packet::AuthType;
 use super::raw::{RAW_DATA_MAX, RawCommand};
 use super::reader::Reader;
 use baton_model::driver::ipmi::Privilege;
-use baton_model::machine::PowerReading;
+use baton_model::machine::{Health, PowerReading};
 
 /// Wire numbers of privilege levels (§6.8; table 22-15 Get Channel Authentication Capabilities).
 pub trait PrivilegeNumber: Sized {
@@ -502,9 +502,20 @@ pub struct ChassisStatus {
     pub control_fault: bool,
     /// Power restore policy, 0 off, 1 previous, 2 on, 3 unknown.
     pub restore_policy: u8,
+    /// A drive has failed.
+    pub drive_fault: bool,
+    /// A fan or the cooling has failed.
+    pub cooling_fault: bool,
 }
 
 impl ChassisStatus {
+    /// `Critical` if it names a fault. Without one nothing is known: a BMC need not set these flags.
+    #[must_use]
+    pub fn health(&self) -> Option<Health> {
+        (self.overload || self.power_fault || self.drive_fault || self.cooling_fault)
+            .then_some(Health::Critical)
+    }
+
     /// The power state.
     #[must_use]
     pub const fn power(&self) -> PowerReading {
@@ -524,7 +535,8 @@ impl ChassisStatus {
             | ((self.power_fault as u8) << 3)
             | ((self.control_fault as u8) << 4)
             | ((self.restore_policy & 3) << 5);
-        [state, 0, 0]
+        let misc = ((self.drive_fault as u8) << 2) | ((self.cooling_fault as u8) << 3);
+        [state, 0, misc]
     }
 
     /// Reads response data.
@@ -532,7 +544,7 @@ impl ChassisStatus {
     /// # Errors
     /// Shorter than the three mandatory bytes.
     pub fn decode(data: &[u8]) -> Result<Self, WireError> {
-        let [state, _last_event, _misc] =
+        let [state, _last_event, misc] =
             Reader::new(data, "Get Chassis Status response").array()?;
         Ok(Self {
             power_on: state & 0x01 != 0,
@@ -540,6 +552,8 @@ impl ChassisStatus {
             interlock: state & 0x04 != 0,
             power_fault: state & 0x08 != 0,
             control_fault: state & 0x10 != 0,
+            drive_fault: misc & 0x04 != 0,
+            cooling_fault: misc & 0x08 != 0,
             restore_policy: (state >> 5) & 3,
         })
     }

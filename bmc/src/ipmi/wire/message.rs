@@ -20,6 +20,10 @@ impl NetFn {
     pub const CHASSIS: Self = Self(0x00);
     /// Application requests.
     pub const APP: Self = Self(0x06);
+    /// Sensor and event requests.
+    pub const SENSOR: Self = Self(0x04);
+    /// Storage requests.
+    pub const STORAGE: Self = Self(0x0A);
 }
 
 /// A request message.

@@ -19,6 +19,7 @@ pub mod packet;
 pub mod rakp;
 pub mod raw;
 mod reader;
+pub mod sensor;
 #[cfg(test)]
 mod tests;
 pub mod window;

@@ -39,6 +39,18 @@ impl RawCommand {
         }
     }
 
+    /// A command with these data.
+    #[must_use]
+    pub fn new<const N: usize>(netfn: NetFn, number: u8, data: [u8; N]) -> Self {
+        const { assert!(N <= RAW_DATA_MAX) };
+        Self {
+            netfn,
+            number,
+            data: std::array::from_fn(|at| data.get(at).copied().unwrap_or(0)),
+            length: N,
+        }
+    }
+
     /// Reads bytes such as `0x00 0x01 0x02`: network function, command, data.
     ///
     /// # Errors

@@ -5,8 +5,18 @@ use proptest::prelude::*;
 use serde_json::json;
 use std::hint::black_box;
 
+fn power_state(body: &[u8]) -> Result<PowerReading, String> {
+    power_and_health(body).map(|(power, _)| power)
+}
+
 fn reading(system: &Value) -> Result<PowerReading, String> {
     power_state(system.to_string().as_bytes())
+}
+
+#[test]
+fn a_repeated_status_does_not_hide_the_power_state() {
+    let body = br#"{"Status": {}, "PowerState": "On", "Status": {}}"#;
+    assert_eq!(power_and_health(body), Ok((PowerReading::On, None)));
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod login;
 mod media;
 mod pool;
 mod reads;
+mod sensors;
 mod server;
 mod sushy;
 mod tls;

@@ -42,8 +42,10 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         Call::ReadSubscriptions => only_redfish("get_all_subscriptions"),
         Call::ReadResource(_) => only_redfish("get_resource"),
         Call::Agent(AgentCall::FindVif(_)) => Ok(()),
+        Call::ReadSensors(_) if PowerDriver::of(node).has_bmc() => Ok(()),
         Call::ReadPower
         | Call::Identify
+        | Call::ReadSensors(_)
         | Call::Send { .. }
         | Call::EndSession(_)
         | Call::Agent(_) => Err(boot::unsupported(node, call.operation())),
@@ -68,6 +70,10 @@ impl NodeCore {
             })
         } else {
             match check(&self.record, &call) {
+                Ok(()) if matches!(call, Call::ReadSensors(_)) => {
+                    let report = Box::new(self.look_at_sensors(context.now));
+                    Ok(NodeAnswer::Machine(Box::new(Answer::Sensors(report))))
+                }
                 Ok(()) => {
                     self.inquire(Some(asker), call, Priority::User, out);
                     return;

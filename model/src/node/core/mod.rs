@@ -9,6 +9,7 @@ mod agent;
 mod ask;
 mod check;
 mod connect;
+mod health;
 mod lock;
 mod login;
 mod proposed;
@@ -36,10 +37,11 @@ use super::work::{Contact, Hands, RETRY_AFTER, Turn, Work, WorkEvent};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::ids::{Revision, Ticket, WallMs};
-use crate::machine::{Answer, BmcCommand, BootState, Findings};
+use crate::machine::{Answer, BmcCommand, BootState, Findings, Health};
 use crate::pool::Priority;
 use crate::port::node::{NodeError, NodeLive};
 use ask::OpenQuestion;
+use health::Sensing;
 use login::Login;
 use requests::Waiting;
 use std::collections::VecDeque;
@@ -161,6 +163,10 @@ pub struct NodeCore {
     found: Option<Box<Findings>>,
     /// How the machine boots, as it was read and is not recorded yet.
     boots: Option<BootState>,
+    /// The health that came with the last read of the power state.
+    health: Option<Health>,
+    /// Its sensors, if anybody wants them.
+    sensing: Option<Box<Sensing>>,
     /// What was done and seen last.
     timeline: NodeTimeline,
 }
@@ -212,6 +218,8 @@ impl NodeCore {
             inquiries: Vec::new(),
             found: None,
             boots: None,
+            health: None,
+            sensing: None,
             timeline: NodeTimeline::default(),
         }
     }
@@ -252,7 +260,11 @@ impl NodeCore {
         self.look(context, &mut out);
         self.owe_clean_up(context, &mut out);
         self.timeline.note(context.wall, &out);
-        out.push(Effect::WakeAt(self.next_wake(context)));
+        let sensors_due = self.sense(context, &mut out);
+        let wake = self.next_wake(context);
+        out.push(Effect::WakeAt(
+            sensors_due.map_or(wake, |due| due.min(wake)),
+        ));
         out
     }
 
@@ -310,6 +322,10 @@ impl NodeCore {
         rtt: Duration,
         out: &mut Vec<Effect>,
     ) {
+        if let Some(sensing) = self.sensing_for(ticket) {
+            sensing.hear(context, result);
+            return;
+        }
         if self.is_inquired(ticket) {
             self.on_told(context, ticket, result, out);
             return;
@@ -357,6 +373,7 @@ impl NodeCore {
             Ok(Answer::Power(read)) => {
                 self.rtt = Some(rtt);
                 self.contact.note(context.now, read);
+                self.note_health(read.health);
                 self.bmc_error = None;
             }
             Ok(_) | Err(ReadError::Agent(_)) => {}
@@ -501,6 +518,7 @@ impl NodeCore {
         }
         self.note_moves(old.provision_state, out);
         self.note_power(&old, out);
+        self.note_for_sensors(&old);
         let is_verified = old.provision_state == ProvisionState::Verifying
             && self.record.provision_state == ProvisionState::Manageable;
         // What was read before the command, and is still on its way, must not have the last word.
@@ -533,6 +551,7 @@ impl NodeCore {
             self.contact.forget();
             self.bmc_error = None;
             self.outdate_inquiries();
+            self.sensing = None;
         }
         // Somebody repaired something, and wants to know whether it helps.
         let may_log_in = old.login_refused.is_some() && self.record.login_refused.is_none();

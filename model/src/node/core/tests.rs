@@ -8,6 +8,7 @@ mod credentials;
 mod deployment;
 mod fencing;
 mod handover;
+mod health;
 mod inspection;
 mod offers;
 mod patience;
@@ -70,6 +71,7 @@ struct World {
     /// What the BMC says of its maker, and how often it was asked.
     vendor: Option<Box<str>>,
     identified: u32,
+    hardware: health::Hardware,
     /// Whether the BMC's machine follows commands, and how long it takes.
     obeys: bool,
     pending: Option<(Mono, PowerReading)>,
@@ -178,6 +180,7 @@ impl World {
             bmc: Ok(PowerReading::On),
             vendor: None,
             identified: 0,
+            hardware: health::Hardware::default(),
             obeys: true,
             pending: None,
             acted: Vec::new(),
@@ -313,7 +316,7 @@ impl World {
         let session = Some(self.session.clone());
         self.step(Input::Answer {
             ticket,
-            result: result.map(|power| Answer::Power(PowerRead { power, session })),
+            result: result.map(|power| Answer::Power(PowerRead::new(power, session))),
             rtt: Duration::ZERO,
         });
     }
@@ -431,9 +434,16 @@ impl World {
             Call::ReadPower => {
                 self.reads += 1;
                 let session = Some(self.session.clone());
-                self.machine()
-                    .map(|power| Answer::Power(PowerRead { power, session }))
+                let health = self.hardware.health;
+                self.machine().map(|power| {
+                    Answer::Power(PowerRead {
+                        power,
+                        session,
+                        health,
+                    })
+                })
             }
+            Call::ReadSensors(source) => self.hardware.answer(&source),
             Call::Identify => {
                 self.identified += 1;
                 Ok(Answer::Identity(BmcIdentity {

@@ -329,6 +329,7 @@ mod tests {
         let answer = Answer::Power(PowerRead {
             power: PowerReading::On,
             session: None,
+            health: None,
         });
         let heard = StepAnswer {
             answer: &answer,

@@ -1,6 +1,6 @@
 //! What the end of a call teaches: about the BMC, about the network, and how much room suspects deserve.
 
-use super::{BmcError, BmcKey, Flight, Job, Lane, Mono, Outcome, SyncPool};
+use super::{BmcError, BmcKey, Flight, Job, Lane, Mono, Outcome, Priority, SyncPool};
 use std::time::Duration;
 
 /// Conversations in the suspect lane that are always allowed.
@@ -32,6 +32,13 @@ impl<T> SyncPool<T> {
         match outcome {
             Outcome::NotMade => {}
             Outcome::Lost => self.counters.lost += 1,
+            // A BMC may be slow or fail at its sensors, and tell the power state as ever.
+            Outcome::Failed(_) if job.priority == Priority::Sensors => self.counters.failed += 1,
+            Outcome::Answered if job.priority == Priority::Sensors => {
+                answered = true;
+                self.counters.answered += 1;
+                self.knee.answered(now, flight.started, None);
+            }
             Outcome::Failed(BmcError::Refused { .. }) if flight.outdated => {
                 self.counters.auth_refused += 1;
             }

@@ -41,8 +41,8 @@ impl<T> SyncPool<T> {
         let found = order.iter().find_map(|class| {
             let head = self.eligible[class.index()].first()?;
             let reserve = guarding || class.is_user();
-            self.has_room(class.lane(), reserve)
-                .then_some((*class, *head))
+            let is_spare = !class.is_sensors() || self.in_flight[0] * 2 < self.knee.limit();
+            (is_spare && self.has_room(class.lane(), reserve)).then_some((*class, *head))
         });
         found.map(|(class, (id, block))| (class, id, block))
     }
@@ -62,7 +62,7 @@ impl<T> SyncPool<T> {
     }
 
     pub(super) fn waits_for_room(&self) -> bool {
-        self.eligible[..Priority::COUNT]
+        self.eligible[..Priority::Sensors.index()]
             .iter()
             .any(|set| !set.is_empty())
     }
@@ -88,7 +88,13 @@ impl<T> SyncPool<T> {
         };
         let wanted = state.timeout(&entry.job, now, &self.settings);
         let budget = wanted.min(deadline.since(now));
-        let late_at = now + state.late_after();
+        // Slow sensors stay in their lane: the places of suspects are for power sync.
+        let usual = if class.is_sensors() {
+            budget
+        } else {
+            state.late_after()
+        };
+        let late_at = now + usual;
         entry.flight = Some(Flight {
             started: now,
             lane,

@@ -79,8 +79,7 @@ impl<T> SyncPool<T> {
         let Some(block) = self.blocks.get_mut(&key) else {
             return;
         };
-        let lane = class.lane();
-        let room = block.in_flight[lane as usize] < block_max(&self.settings, lane);
+        let room = block.has_room(class, &self.settings);
         let head = block.ready[class.index()].first().filter(|_| room);
         let head = head.map(|(id, _)| *id);
         let listed = std::mem::replace(&mut block.listed[class.index()], head);
@@ -138,9 +137,14 @@ impl<T> SyncPool<T> {
     }
 }
 
-const fn block_max(settings: &PoolSettings, lane: Lane) -> usize {
-    match lane {
-        Lane::Healthy => settings.block_max,
-        Lane::Suspect => settings.block_suspects_max,
+impl Block {
+    /// Whether a job of this class may leave. Sensors leave half of the places free.
+    pub(super) const fn has_room(&self, class: Class, settings: &PoolSettings) -> bool {
+        let places = match class.lane() {
+            Lane::Healthy if class.is_sensors() => settings.block_max.div_ceil(2),
+            Lane::Healthy => settings.block_max,
+            Lane::Suspect => settings.block_suspects_max,
+        };
+        self.in_flight[class.lane() as usize] < places
     }
 }

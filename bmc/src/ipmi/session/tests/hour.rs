@@ -123,6 +123,7 @@ impl Rig {
                             Ok(reply) => Ok(Answer::Power(PowerRead {
                                 power: power(&reply),
                                 session: None,
+                                health: None,
                             })),
                             Err(error) => {
                                 self.failed += 1;

@@ -121,7 +121,7 @@ impl Work {
         {
             if let Some(power) = hands.contact.reading(now) {
                 let session = hands.contact.session(now);
-                return self.heard(Answer::Power(PowerRead { power, session }), hands);
+                return self.heard(Answer::Power(PowerRead::new(power, session)), hands);
             }
             if let Some(ticket) = hands.contact.take() {
                 poll.next = PollNext::Asked(ticket, now);

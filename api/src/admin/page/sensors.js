@@ -1,0 +1,57 @@
+// The sensors of one machine: what is not well, the highest values over time, and all readings by kind.
+
+import { count, drawer, el, section, since, span, tag } from './draw.js';
+
+const KINDS = { system: 'System', temperature: 'Temperatures', fan: 'Fans', power: 'Power', disk: 'Disks', memory: 'Memory' };
+const HIGHEST = { temperature: 'Highest temperature', fan: 'Fastest fan', power: 'Highest power reading' };
+const TONES = { Warning: 'warn', Critical: 'bad' };
+/** A kind with more readings is folded until somebody opens it. */
+const OPEN_MAX = 8;
+
+export const healthTag = (health) => tag(health, TONES[health]);
+
+const amount = (value, unit) => `${count(Math.round(value * 10) / 10)} ${unit}`;
+
+const shape = (name, attributes, ...children) => {
+  const made = document.createElementNS('http://www.w3.org/2000/svg', name);
+  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
+  made.append(...children);
+  return made;
+};
+
+const trend = ({ kind, unit, points }) => {
+  const values = points.map((point) => point.value);
+  const times = points.map((point) => Date.parse(point.at));
+  const [low, high, long] = [Math.min(...values), Math.max(...values), times.at(-1) - times[0]];
+  // At least a fifth of the value from bottom to top, so that noise does not look like an event.
+  const range = Math.max(high - low, Math.abs(high) / 5, 1);
+  const line = values.map((value, at) => `${(times[at] - times[0]) / long},${0.5 - (value - (low + high) / 2) / range}`);
+  return el('div', { class: 'trend' }, el('h3', {}, HIGHEST[kind]), el('b', {}, amount(values.at(-1), unit)), long > 0 && [
+    shape('svg', { viewBox: '0 0 1 1', preserveAspectRatio: 'none', 'aria-hidden': true }, shape('polyline', { points: line.join(' ') })),
+    el('p', {}, low === high ? `unchanged for ${span(long)}` : `${amount(low, 'to')} ${amount(high, unit)} in ${span(long)}`)]);
+};
+
+const reading = ({ name, value, unit, health }) => el('li', {}, el('span', {}, name),
+  value !== null && el('b', {}, amount(value, unit)), (value === null || health in TONES) && healthTag(health));
+
+export const sensors = () => {
+  const [note, problem, content] = [el('span', {}), el('p', { class: 'none' }), el('div', {})];
+  const draw = drawer();
+  const opened = new Map();
+  const group = (kind, all) => all.length > 0 && el('details',
+    { open: opened.get(kind) ?? all.length <= OPEN_MAX, ontoggle: (event) => opened.set(kind, event.target.open) },
+    el('summary', {}, KINDS[kind], el('span', { class: 'sub' }, count(all.length))), el('ul', { class: 'readings' }, all.map(reading)));
+  return {
+    root: section('Sensors', note, problem, content),
+    show(told) {
+      note.textContent = [told.read_at && `read ${since(told.read_at)} ago`, told.reading && 'reading…'].filter(Boolean).join(', ');
+      problem.textContent = told.problem ?? '';
+      problem.hidden = !told.problem;
+      const bad = told.sensors.filter((one) => one.health in TONES);
+      draw([told.sensors, told.highest], () => content.replaceChildren(...(told.sensors.length === 0 ? [] : [
+        el('div', { class: 'sensors', hidden: bad.length === 0 }, el('ul', { class: 'readings', 'aria-label': 'Not OK' }, bad.map(reading))),
+        el('div', { class: 'sensors' }, told.highest.map(trend)),
+        el('div', { class: 'sensors' }, Object.keys(KINDS).map((kind) => group(kind, told.sensors.filter((one) => one.kind === kind))))])));
+    },
+  };
+};

@@ -1,0 +1,74 @@
+//! `GET /admin/v1/nodes/{node}/sensors`: the readings that the conductor of a node has. It answers at once, and renews old ones.
+
+use super::Admin;
+use super::error::AdminError;
+use crate::http::out::time;
+use crate::http::reply::Reply;
+use axum::extract::{Path, State};
+use baton_model::hardware::PowerDriver;
+use baton_model::machine::{Answer, Call, Health, Measure, SensorReport, SensorSource, Unit};
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::{NodeAnswer, NodeRequest};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+/// The report, or why there is none.
+async fn ask(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, Box<str>> {
+    if !PowerDriver::of(node).has_bmc() {
+        return Err("the node has no BMC".into());
+    }
+    if admin.ports.state.read().level() < 2 {
+        return Err("sensors are shown once all conductors are upgraded".into());
+    }
+    let question = NodeRequest::Ask(Call::ReadSensors(SensorSource::All));
+    let asked = admin
+        .ports
+        .nodes
+        .request(node.id, admin.request_id(), question);
+    if let NodeAnswer::Machine(answer) = asked.await.map_err(|error| error.to_string())?
+        && let Answer::Sensors(report) = *answer
+    {
+        return Ok(*report);
+    }
+    Err("unexpected reply from the conductor of the node".into())
+}
+
+/// The highest value in this unit over time, if the machine measures in it.
+fn highest(report: &SensorReport, unit: Unit) -> Option<Value> {
+    let points = report.history.iter().filter_map(|(at, peaks)| {
+        Some(json!({"at": time(*at), "value": peaks[unit as usize]?.value()}))
+    });
+    let points: Vec<Value> = points.collect();
+    (!points.is_empty())
+        .then(|| json!({"kind": unit.kind().as_str(), "unit": unit.as_str(), "points": points}))
+}
+
+/// See the module.
+pub(super) async fn show(
+    State(admin): State<Arc<Admin>>,
+    Path(ident): Path<String>,
+) -> Result<Reply, AdminError> {
+    let node = admin.node(&ident)?;
+    let report = ask(&admin, &node)
+        .await
+        .unwrap_or_else(|problem| SensorReport {
+            problem: Some(problem),
+            ..SensorReport::default()
+        });
+    let sensors = report.sensors.iter().map(|sensor| {
+        json!({
+            "kind": sensor.kind.as_str(), "name": sensor.name, "health": sensor.health.map(Health::as_str),
+            "value": sensor.measure.map(Measure::value), "unit": sensor.measure.map(|one| one.unit.as_str()),
+        })
+    });
+    let highest = Unit::ALL
+        .into_iter()
+        .filter_map(|unit| highest(&report, unit));
+    Ok(Reply::of(&json!({
+        "read_at": report.history.last().and_then(|(at, _)| time(*at)),
+        "reading": report.is_reading,
+        "problem": report.problem,
+        "sensors": sensors.collect::<Value>(),
+        "highest": highest.collect::<Value>(),
+    })))
+}

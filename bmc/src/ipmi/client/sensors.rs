@@ -1,0 +1,107 @@
+//! Sensors over IPMI: one call fetches one sensor data record, or reads the sensor of one.
+
+use super::IpmiClient;
+use crate::ipmi::session::{Job, Reply, refusal::Refusal};
+use crate::ipmi::wire::message::NetFn;
+use crate::ipmi::wire::raw::RawCommand;
+use crate::ipmi::wire::sensor::{
+    COMPACT, FULL, GET_READING, GET_RECORD, HEADER_BYTES, NO_RECORD, RECORD_BYTES_MAX, RESERVE,
+    SensorRecord,
+};
+use baton_model::driver::ipmi::IpmiTarget;
+use baton_model::machine::{BmcError, SensorPart, SensorSource};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Bytes of a record that are asked for at once. They fit into the smallest message that a BMC must handle (§6.14).
+const PIECE_BYTES: u8 = 16;
+
+/// One call for sensors.
+pub(super) struct SensorCall<'a> {
+    pub(super) client: &'a IpmiClient,
+    pub(super) target: &'a Arc<IpmiTarget>,
+    pub(super) deadline: Instant,
+}
+
+impl SensorCall<'_> {
+    /// What one source tells.
+    pub(super) async fn read(&self, source: &SensorSource) -> Result<SensorPart, BmcError> {
+        let id = match source {
+            SensorSource::Described(record) => return self.reading(record).await,
+            SensorSource::Record(id) => *id,
+            SensorSource::All | SensorSource::Resource(_) => 0,
+        };
+        let (record, next) = match self.record(id).await {
+            // Another reader cancels our reservation with his own.
+            Err(BmcError::Declined { .. }) => self.record(id).await?,
+            told => told?,
+        };
+        let mut part = SensorPart::default();
+        if SensorRecord::decode(&record).is_some() {
+            part.more.push(SensorSource::Described(record.into()));
+        }
+        part.more
+            .extend((next != NO_RECORD).then_some(SensorSource::Record(next)));
+        Ok(part)
+    }
+
+    async fn reading(&self, record: &[u8]) -> Result<SensorPart, BmcError> {
+        let mut part = SensorPart::default();
+        if let Some(record) = SensorRecord::decode(record) {
+            let reading = self
+                .ask(job(NetFn::SENSOR, GET_READING, [record.number]))
+                .await;
+            part.sensors.push(record.sensor(&or_nothing(reading)?));
+        }
+        Ok(part)
+    }
+
+    /// A record, or only its header if it is not that of a sensor, and the id of the next one.
+    async fn record(&self, id: u16) -> Result<(Vec<u8>, u16), BmcError> {
+        let reserved = or_nothing(self.ask(job(NetFn::STORAGE, RESERVE, [])).await)?;
+        let [r0, r1] = reserved.first_chunk().copied().unwrap_or_default();
+        let [id0, id1] = id.to_le_bytes();
+        let (mut record, mut offset, mut length) = (Vec::new(), 0, HEADER_BYTES);
+        loop {
+            let count = PIECE_BYTES.min(length - offset);
+            let job = job(
+                NetFn::STORAGE,
+                GET_RECORD,
+                [r0, r1, id0, id1, offset, count],
+            );
+            let reply = self.ask(job).await?;
+            let (Some(next), Some(piece)) =
+                (reply.first_chunk(), reply.get(2..2 + usize::from(count)))
+            else {
+                return Err(
+                    Refusal::new(self.target, job).garbled(format!("record {id} is cut short"))
+                );
+            };
+            record.extend_from_slice(piece);
+            offset += count;
+            if let [_, _, _, FULL | COMPACT, rest] = *record {
+                length = HEADER_BYTES.saturating_add(rest).min(RECORD_BYTES_MAX);
+            }
+            if offset >= length {
+                return Ok((record, u16::from_le_bytes(*next)));
+            }
+        }
+    }
+
+    async fn ask(&self, job: Job) -> Result<Reply, BmcError> {
+        let rest = self.deadline.saturating_duration_since(Instant::now());
+        self.client.run(self.target, job, rest).await
+    }
+}
+
+fn job<const N: usize>(netfn: NetFn, number: u8, data: [u8; N]) -> Job {
+    Job::Sensors(RawCommand::new(netfn, number, data))
+}
+
+/// No bytes for what a BMC need not have: reservations, or the sensor of an empty slot.
+fn or_nothing(told: Result<Reply, BmcError>) -> Result<Reply, BmcError> {
+    match told {
+        Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(Reply::default()),
+        told => told,
+    }
+}

@@ -1,0 +1,175 @@
+//! Sensor data records (§43.1, §43.2), and what a reading means by its record (§35.14, §36.3).
+
+use super::message::BMC_ADDRESS;
+use baton_model::machine::{Health, Measure, Sensor, SensorKind, Unit};
+
+/// Get Sensor Reading (§35.14), of the network function for sensors.
+pub const GET_READING: u8 = 0x2D;
+/// Reserve SDR Repository (§33.11), of the network function for storage.
+pub const RESERVE: u8 = 0x22;
+/// Get SDR (§33.12), of the same.
+pub const GET_RECORD: u8 = 0x23;
+/// The id that follows that of the last record.
+pub const NO_RECORD: u16 = 0xFFFF;
+/// Bytes of the header of a record: id, version, type, length of the rest.
+pub const HEADER_BYTES: u8 = 5;
+/// Bytes of the longest record of a sensor.
+pub const RECORD_BYTES_MAX: u8 = 64;
+/// The type of a record with a formula for values.
+pub const FULL: u8 = 0x01;
+/// The type of a record without one.
+pub const COMPACT: u8 = 0x02;
+/// The reading type of a sensor that compares its value with limits (table 42-1).
+pub const THRESHOLD: u8 = 0x01;
+/// The reading type of a sensor whose states are those of its sensor type (table 42-3).
+pub const SPECIFIC: u8 = 0x6F;
+
+/// The record of a sensor that baton reads.
+#[derive(Clone, Copy, Debug)]
+pub struct SensorRecord<'a> {
+    bytes: &'a [u8],
+    /// The number by which it is read.
+    pub number: u8,
+    kind: SensorKind,
+    unit: Option<Unit>,
+    name: &'a [u8],
+    /// The states that mean a warning, and those that are critical, as bits.
+    bad: [u16; 2],
+}
+
+impl<'a> SensorRecord<'a> {
+    /// `None` for other records, other kinds of sensors, and sensors of another controller or logical unit.
+    #[must_use]
+    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
+        let &[
+            _,
+            _,
+            _,
+            layout,
+            _,
+            owner,
+            lun,
+            number,
+            _,
+            _,
+            _,
+            _,
+            sensor_type,
+            reading_type,
+        ] = bytes.first_chunk()?;
+        let (length, name) = match layout {
+            FULL => bytes.get(47..)?.split_first()?,
+            COMPACT => bytes.get(31..)?.split_first()?,
+            _ => return None,
+        };
+        // Table 43-15. A percentage has no base unit.
+        let unit = match (bytes.get(20)? & 1, bytes.get(21)?) {
+            (0, 1) => Some(Unit::Celsius),
+            (0, 6) => Some(Unit::Watts),
+            (0, 18) => Some(Unit::Rpm),
+            (1, _) if sensor_type == 0x04 => Some(Unit::Percent),
+            _ => None,
+        };
+        let (kind, bad) = match (reading_type, sensor_type) {
+            // Beyond a non-critical limit; beyond a critical or non-recoverable one.
+            (THRESHOLD, _) => (unit?.kind(), [0x0009, 0x0036]),
+            // Processor: disabled or throttled; errors and failures.
+            (SPECIFIC, 0x07) => (SensorKind::System, [0x0500, 0x087F]),
+            // Power supply: failure predicted, input out of range, wrong configuration; failed or without input.
+            (SPECIFIC, 0x08) => (SensorKind::Power, [0x0064, 0x001A]),
+            // Memory: disabled, too many corrected errors, wrong configuration; uncorrected errors or too hot.
+            (SPECIFIC, 0x0C) => (SensorKind::Memory, [0x00B0, 0x040E]),
+            // Drive slot: failure predicted, array degraded or rebuilding; drive, array or rebuild failed.
+            (SPECIFIC, 0x0D) => (SensorKind::Disk, [0x00A4, 0x0142]),
+            // HPE's fans have a value and states of their own.
+            _ => (unit?.kind(), [0, 0]),
+        };
+        (owner == BMC_ADDRESS && lun & 3 == 0).then(|| Self {
+            bytes,
+            number,
+            kind,
+            unit: unit.filter(|_| layout == FULL),
+            name: name.get(..usize::from(length & 0x1F)).unwrap_or(name),
+            bad,
+        })
+    }
+
+    /// The sensor with this answer to Get Sensor Reading; blank if that has no reading.
+    #[must_use]
+    pub fn sensor(&self, reading: &[u8]) -> Sensor {
+        let letters = self.name.iter().map(|byte| char::from(*byte));
+        let name: String = letters.take_while(|letter| !letter.is_control()).collect();
+        let (measure, health) = match reading {
+            // It is scanned, and its reading is not marked as unavailable.
+            [raw, flags, states @ ..] if flags & 0x60 == 0x40 => {
+                (self.measure(*raw), self.health(states))
+            }
+            _ => (None, None),
+        };
+        Sensor {
+            kind: self.kind,
+            name: name.trim().into(),
+            measure,
+            health,
+        }
+    }
+
+    fn health(&self, states: &[u8]) -> Option<Health> {
+        let states = u16::from_le_bytes([*states.first()?, states.get(1).copied().unwrap_or(0)]);
+        match self.bad {
+            [0, 0] => None,
+            [_, critical] if states & critical != 0 => Some(Health::Critical),
+            [warning, _] if states & warning != 0 => Some(Health::Warning),
+            _ => Some(Health::Ok),
+        }
+    }
+
+    /// `(M * raw + B * 10^K1) * 10^K2`, or its reciprocal. Other formulas give no value.
+    fn measure(&self, raw: u8) -> Option<Measure> {
+        let &[format, _, _, formula, m, m_high, b, b_high, _, exponents] =
+            self.bytes.get(20..)?.first_chunk()?;
+        let raw = match format >> 6 {
+            0 => f64::from(raw),
+            1 => f64::from(raw.cast_signed()) + f64::from(raw >> 7),
+            2 => f64::from(raw.cast_signed()),
+            _ => return None,
+        };
+        let ten_bits =
+            |low: u8, high: u8| f64::from(high.cast_signed() >> 6) * 256.0 + f64::from(low);
+        let power = |upper_half: u8| 10_f64.powi((upper_half.cast_signed() >> 4).into());
+        let linear = (ten_bits(m, m_high) * raw + ten_bits(b, b_high) * power(exponents << 4))
+            * power(exponents);
+        match formula & 0x7F {
+            0 => Measure::new(linear, self.unit?),
+            7 => Measure::new(linear.recip(), self.unit?),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    #[test]
+    fn any_record_and_any_reading_give_a_printable_sensor_or_none() {
+        let mut chance = StdRng::seed_from_u64(43);
+        let mut measured = Vec::new();
+        for length in (0..=80).cycle().take(20_000) {
+            let mut bytes: [u8; 80] = std::array::from_fn(|_| chance.random());
+            [bytes[3], bytes[5], bytes[6]] = [bytes[3] & 3, BMC_ADDRESS, 0];
+            [bytes[21], bytes[23]] = [bytes[21] & 7, bytes[23] & 7];
+            let reading: Vec<u8> = (0..bytes[0] & 7).map(|_| chance.random()).collect();
+            if let Some(record) = bytes.get(..length).and_then(SensorRecord::decode) {
+                let sensor = record.sensor(&reading);
+                assert!(
+                    sensor.name.chars().count() < 32 && !sensor.name.contains(char::is_control)
+                );
+                measured.extend(sensor.measure);
+            }
+        }
+        assert!(!measured.is_empty());
+    }
+}

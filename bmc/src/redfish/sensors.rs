@@ -1,0 +1,224 @@
+//! Sensors and the health of parts, one resource per call. Source: DSP2046, the schemas that are named below.
+//!
+//! `Thermal` and `Power` tell in two requests what their successors tell in one per sensor, so they are preferred where a chassis
+//! has both.
+
+use super::answer::{self, link_at};
+use super::conversation::Conversation;
+use super::resource::links;
+use baton_model::machine::{
+    BmcError, Health, Measure, Sensor, SensorKind, SensorPart, SensorSource, Unit,
+};
+use hyper::Uri;
+use serde_json::Value;
+
+impl Conversation<'_> {
+    /// What one source tells.
+    pub(super) async fn read_sensors(
+        &mut self,
+        source: &SensorSource,
+    ) -> Result<SensorPart, BmcError> {
+        let SensorSource::Resource(path) = source else {
+            return Ok(of_system(&self.read_system().await?));
+        };
+        let path = answer::link(path).ok_or_else(|| self.unsupported("this is no path"))?;
+        let found = self.resource(&path).await?;
+        Ok(found.as_ref().map(of_resource).unwrap_or_default())
+    }
+}
+
+fn part(sensors: Vec<Sensor>, more: Vec<Uri>) -> SensorPart {
+    let source = |path: &Uri| SensorSource::Resource(path.to_string().into());
+    let more = more.iter().map(source).collect();
+    SensorPart { sensors, more }
+}
+
+/// The worse of a part's own health and that of what belongs to it.
+fn rollup(part: &Value) -> Option<Health> {
+    let all = part["Status"]["HealthRollup"]
+        .as_str()
+        .and_then(Health::from_word);
+    all.max(answer::health(&part["Status"]))
+}
+
+fn of_system(system: &Value) -> SensorPart {
+    let memory = rollup(&system["MemorySummary"]);
+    let sensors = [
+        (
+            SensorKind::System,
+            "System",
+            answer::health(&system["Status"]),
+        ),
+        (
+            SensorKind::System,
+            "Processors",
+            rollup(&system["ProcessorSummary"]),
+        ),
+        (SensorKind::Memory, "All memory", memory),
+    ];
+    let sensors = sensors.map(|(kind, name, health)| Sensor {
+        kind,
+        name: name.into(),
+        measure: None,
+        health,
+    });
+    let mut more = links(system, "/Links/Chassis");
+    if more.is_empty() {
+        // HPE Cray EX names none, and has one with the id of the system.
+        let path = system["@odata.id"].as_str().unwrap_or_default();
+        more.extend(answer::link(&path.replace("/Systems/", "/Chassis/")));
+    }
+    more.extend(link_at(system, "/Storage").or_else(|| link_at(system, "/SimpleStorage")));
+    // Each module is a request.
+    more.extend(link_at(system, "/Memory").filter(|_| memory != Some(Health::Ok)));
+    part(sensors.into(), more)
+}
+
+fn of_resource(resource: &Value) -> SensorPart {
+    let schema = resource["@odata.type"].as_str().unwrap_or_default();
+    let schema = schema.trim_start_matches('#').split('.').next();
+    let list = |key: &str| resource[key].as_array().into_iter().flatten();
+    let (mut sensors, mut more) = (Vec::new(), answer::members(resource));
+    match schema.unwrap_or_default() {
+        "Chassis" => more = of_chassis(resource),
+        "Thermal" => {
+            let temperature = |one| measuring(one, Unit::Celsius, &["/ReadingCelsius"]);
+            sensors.extend(list("Temperatures").map(temperature));
+            let fan = |one: &Value| match one["ReadingUnits"].as_str() {
+                Some("Percent") => measuring(one, Unit::Percent, &["/Reading"]),
+                _ => measuring(one, Unit::Rpm, &["/Reading"]),
+            };
+            sensors.extend(list("Fans").map(fan));
+        }
+        "Power" => {
+            sensors.extend(list("PowerControl").map(|one| Sensor {
+                kind: SensorKind::Power,
+                name: answer::text(one, "Name").unwrap_or_else(|| "Consumption".into()),
+                measure: measure(one, Unit::Watts, &["/PowerConsumedWatts"]),
+                // Its status is that of the power limit: `Critical` on a Gigabyte H262 that has none.
+                health: None,
+            }));
+            let supply = |one| {
+                measuring(
+                    one,
+                    Unit::Watts,
+                    &["/PowerInputWatts", "/LastPowerOutputWatts"],
+                )
+            };
+            sensors.extend(numbered(list("PowerSupplies").map(supply).collect()));
+        }
+        "ThermalSubsystem" => more.extend(link_at(resource, "/Fans")),
+        "PowerSubsystem" => more.extend(link_at(resource, "/PowerSupplies")),
+        "Sensor" => {
+            sensors.extend(unit(resource).map(|unit| measuring(resource, unit, &["/Reading"])))
+        }
+        "Fan" => sensors.push(measuring(
+            resource,
+            Unit::Percent,
+            &["/SpeedPercent/Reading"],
+        )),
+        "PowerSupply" => sensors.push(with_id(resource, SensorKind::Power)),
+        "Storage" => {
+            let health = rollup(resource);
+            sensors.push(Sensor {
+                health,
+                ..judged(resource, SensorKind::Disk)
+            });
+            more = links(resource, "/Drives");
+        }
+        "SimpleStorage" => sensors.extend(list("Devices").map(|one| judged(one, SensorKind::Disk))),
+        "Drive" => {
+            let mut drive = with_id(resource, SensorKind::Disk);
+            let is_failing = resource["FailurePredicted"] == true;
+            drive.health = drive.health.max(is_failing.then_some(Health::Warning));
+            sensors.push(drive);
+        }
+        "Memory" => sensors.push(with_id(resource, SensorKind::Memory)),
+        _ => {}
+    }
+    part(sensors, more)
+}
+
+fn of_chassis(chassis: &Value) -> Vec<Uri> {
+    let link = |pointer| link_at(chassis, pointer);
+    let mut more = Vec::from_iter(link("/Power").or_else(|| link("/PowerSubsystem")));
+    if let Some(thermal) = link("/Thermal") {
+        more.push(thermal);
+    } else {
+        more.extend(
+            ["/Sensors", "/ThermalSubsystem"]
+                .into_iter()
+                .filter_map(link),
+        );
+        // In this model each board is a chassis with its own sensors.
+        more.extend(links(chassis, "/Links/Contains"));
+    }
+    more
+}
+
+/// The unit of a sensor, if it is one that is read. BMCs agree on units more than on `ReadingType`.
+fn unit(sensor: &Value) -> Option<Unit> {
+    match sensor["ReadingUnits"]
+        .as_str()
+        .or_else(|| sensor["ReadingType"].as_str())?
+    {
+        "Cel" | "C" | "Temperature" => Some(Unit::Celsius),
+        "RPM" | "{rev}/min" | "Rotational" => Some(Unit::Rpm),
+        "W" | "Watts" | "Power" => Some(Unit::Watts),
+        _ => None,
+    }
+}
+
+/// The first of these values that a part has.
+fn measure(part: &Value, unit: Unit, pointers: &[&str]) -> Option<Measure> {
+    let value = pointers
+        .iter()
+        .find_map(|pointer| part.pointer(pointer)?.as_f64())?;
+    Measure::new(value, unit)
+}
+
+/// Empty slots show readings of 0, and some a health.
+fn is_there(part: &Value) -> bool {
+    part["Status"]["State"] != "Absent"
+}
+
+/// A part with its name and health.
+fn judged(part: &Value, kind: SensorKind) -> Sensor {
+    let name = ["Name", "FanName", "MemberId"]
+        .into_iter()
+        .find_map(|key| answer::text(part, key));
+    Sensor {
+        kind,
+        name: name.unwrap_or_else(|| kind.as_str().into()),
+        measure: None,
+        health: answer::health(&part["Status"]).filter(|_| is_there(part)),
+    }
+}
+
+/// The same with its value.
+fn measuring(part: &Value, unit: Unit, pointers: &[&str]) -> Sensor {
+    let measures = is_there(part) && part["Status"]["State"] != "Disabled";
+    Sensor {
+        measure: measure(part, unit, pointers).filter(|_| measures),
+        ..judged(part, unit.kind())
+    }
+}
+
+/// A part whose name may be only its model: the id tells which one to replace.
+fn with_id(part: &Value, kind: SensorKind) -> Sensor {
+    let mut sensor = judged(part, kind);
+    if let Some(id) = answer::text(part, "Id").filter(|id| *id != sensor.name) {
+        sensor.name = format!("{} ({id})", sensor.name).into();
+    }
+    sensor
+}
+
+/// HPE gives all power supplies the same name.
+fn numbered(mut all: Vec<Sensor>) -> Vec<Sensor> {
+    if matches!(&*all, [first, second, ..] if first.name == second.name) {
+        for (sensor, number) in all.iter_mut().zip(1..) {
+            sensor.name = format!("{} {number}", sensor.name).into();
+        }
+    }
+    all
+}

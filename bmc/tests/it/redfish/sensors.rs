@@ -1,0 +1,140 @@
+//! Sensors in the older and the newer model of Redfish, with the habits of real BMCs.
+
+use super::fake::{FakeBmc, json_answer};
+use super::server::{Seen, Server};
+use super::{BUDGET, client, target};
+use crate::sensors::walk;
+use baton_model::machine::{Answer, Call, Health, PowerReading, Sensor};
+use serde_json::{Value, json};
+
+fn link(path: &str) -> Value {
+    json!({"@odata.id": format!("/redfish/v1/{path}")})
+}
+
+/// A BMC with this system and these resources, each with its schema at the end of its path.
+async fn serve(system: Value, resources: Value) -> Server {
+    let bmc = FakeBmc::new();
+    Server::plain(move |seen: &Seen| {
+        let path = seen.path.trim_start_matches("/redfish/v1/");
+        match resources.get(path).cloned() {
+            Some(mut resource) => {
+                let schema = path.rsplit('/').next().expect("a word");
+                resource["@odata.type"] = format!("#{schema}.v1_0_0.{schema}").into();
+                json_answer(&resource)
+            }
+            None if path == "Systems/1" => json_answer(&system),
+            None => bmc.answer(seen),
+        }
+    })
+    .await
+}
+
+async fn read(server: &Server) -> Vec<String> {
+    let (client, target) = (client(), target(&server.origin, json!({})));
+    let sensors = walk(async |call| client.call(&target, &call, BUDGET).await).await;
+    let line = |one: &Sensor| {
+        let value = one
+            .measure
+            .map(|one| format!(" {} {}", one.value(), one.unit.as_str()));
+        format!(
+            "{}:{} {}",
+            one.name,
+            value.unwrap_or_default(),
+            one.health.map_or("-", Health::as_str)
+        )
+    };
+    sensors.iter().map(line).collect()
+}
+
+#[tokio::test]
+async fn thermal_and_power_are_preferred_and_empty_slots_are_left_out() {
+    let system = json!({
+        "Links": {"Chassis": [link("1/Chassis")]}, "Memory": link("Memory"), "MemorySummary": {"Status": {"HealthRollup": "OK"}},
+    });
+    let resources = json!({
+        "1/Chassis": {"Thermal": link("Thermal"), "Power": link("Power"), "Sensors": link("Sensor")},
+        "Sensor": {"Name": "not read", "Reading": 1, "ReadingUnits": "W"},
+        "Memory": {"Name": "not read", "Status": {"Health": "OK"}},
+        "Thermal": {
+            "Temperatures": [
+                {"Name": "Inlet", "ReadingCelsius": 21.5}, {"ReadingCelsius": 0, "Status": {"State": "Absent"}},
+                {"ReadingCelsius": 1e300, "Status": []}, 7,
+            ],
+            "Fans": [{"FanName": "Fan", "Reading": 31, "ReadingUnits": "Percent", "Status": {"Health": "OK"}}],
+        },
+        "Power": {
+            "PowerControl": [{"PowerConsumedWatts": 100, "Status": {"State": "Disabled", "Health": "Critical"}}],
+            "PowerSupplies": [
+                {"Name": "PSU", "Status": {"State": "UnavailableOffline", "Health": "Critical"}},
+                {"Name": "PSU", "PowerInputWatts": null, "LastPowerOutputWatts": 90},
+            ],
+        },
+    });
+    let wanted = [
+        "All memory: OK",
+        "Consumption: 100 W -",
+        "PSU 1: Critical",
+        "PSU 2: 90 W -",
+        "Inlet: 21.5 °C -",
+        "Fan: 31 % OK",
+    ];
+    assert_eq!(read(&serve(system, resources).await).await, wanted);
+}
+
+#[tokio::test]
+async fn the_newer_model_disks_and_memory_modules_are_read() {
+    let system = json!({"Links": {"Chassis": [link("1/Chassis")]}, "Memory": link("Modules"), "Storage": link("Storages")});
+    let resources = json!({
+        "1/Chassis": {
+            "ThermalSubsystem": link("ThermalSubsystem"), "PowerSubsystem": link("PowerSubsystem"),
+            "Links": {"Contains": [link("2/Chassis")]},
+        },
+        "2/Chassis": {"Sensors": link("Sensors")},
+        "Sensors": {"Members": [link("1/Sensor"), link("2/Sensor"), link("gone")]},
+        "1/Sensor": {"Name": "GPU", "Reading": 88, "ReadingUnits": "Cel", "Status": {"Health": "Warning"}},
+        "2/Sensor": {"Name": "Load", "Reading": 12, "ReadingUnits": "%"},
+        "ThermalSubsystem": {"Fans": link("Fans")}, "Fans": {"Members": [link("Fan")]},
+        "Fan": {"Name": "Fan", "SpeedPercent": {"Reading": 45}},
+        "PowerSubsystem": {"PowerSupplies": link("Supplies")}, "Supplies": {"Members": [link("PowerSupply")]},
+        "PowerSupply": {"Id": "PSU", "Name": "PSU", "Status": {"Health": "OK"}},
+        "Modules": {"Members": [link("Memory")]}, "Memory": {"Id": "A1", "Name": "DIMM", "Status": {"Health": "Critical"}},
+        "Storages": {"Members": [link("Storage")]}, "Storage": {"Drives": [link("Drive")]},
+        "Drive": {"Id": "3", "Name": "SSD", "FailurePredicted": true, "Status": {"Health": "OK"}},
+    });
+    let wanted = [
+        "DIMM (A1): Critical",
+        "SSD (3): Warning",
+        "PSU: OK",
+        "Fan: 45 % -",
+        "GPU: 88 °C Warning",
+    ];
+    assert_eq!(read(&serve(system, resources).await).await, wanted);
+}
+
+#[tokio::test]
+async fn health_comes_with_the_power_state_and_an_odd_one_does_not_hide_it() {
+    for (status, health) in [
+        (
+            json!({"Health": "Warning", "HealthRollup": "Critical"}),
+            Some(Health::Warning),
+        ),
+        (json!({"Health": 3}), None),
+        (json!("fine"), None),
+    ] {
+        let actions = json!({"#ComputerSystem.Reset": {"target": "/reset"}});
+        let server = serve(
+            json!({"PowerState": "On", "Status": status, "Actions": actions}),
+            json!({}),
+        )
+        .await;
+        let (client, target) = (client(), target(&server.origin, json!({})));
+        // The first read of a BMC has a way of its own.
+        for _ in 0..2 {
+            let Ok(Answer::Power(read)) = client.call(&target, &Call::ReadPower, BUDGET).await
+            else {
+                panic!("no power state with {status}");
+            };
+            assert_eq!((read.power, read.health), (PowerReading::On, health));
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! Sensors over IPMI: the client and `ipmitool` read the same from `ipmi_sim`, and from our simulator.
+
+use crate::ipmi_sim::{BUDGET, Sim, client};
+use baton_bmc_sim::fault::Part;
+use baton_bmc_sim::{Farm, FarmConfig, Fault, Layout};
+use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget, Privilege};
+use baton_model::machine::{Answer, BmcError, Call, Health, Sensor, SensorSource, Unit};
+use baton_model::secret::Secret;
+use std::collections::VecDeque;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use tokio::process::Command;
+
+/// All sensors that say something.
+pub(crate) async fn walk(ask: impl AsyncFn(Call) -> Result<Answer, BmcError>) -> Vec<Sensor> {
+    let (mut sources, mut sensors) = (VecDeque::from([SensorSource::All]), Vec::new());
+    while let Some(source) = sources.pop_front() {
+        let Answer::SensorPart(part) = ask(Call::ReadSensors(source)).await.expect("an answer")
+        else {
+            panic!("another answer");
+        };
+        sources.extend(part.more);
+        sensors.extend(part.sensors.into_iter().filter(|one| !one.is_blank()));
+    }
+    sensors
+}
+
+/// The sensors, each of which `ipmitool` has confirmed.
+async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
+    let (client, target) = (client(), Arc::new(target));
+    let sensors = walk(async |call| client.call(&target, &call, BUDGET).await).await;
+    let tool = Command::new("ipmitool")
+        .args([
+            "-I",
+            "lanplus",
+            "-C",
+            "3",
+            "-L",
+            "USER",
+            "-H",
+            &target.address,
+            "-p",
+            &target.port.to_string(),
+        ])
+        .args([
+            "-U",
+            &target.username,
+            "-P",
+            target.password.expose(),
+            "-c",
+            "sdr",
+            "elist",
+        ])
+        .output();
+    let said = tool.await.expect("run scripts/setup").stdout;
+    let said = String::from_utf8_lossy(&said);
+    for sensor in &sensors {
+        let line = said.lines().find(|line| line.starts_with(&*sensor.name));
+        let line = line.unwrap_or_else(|| panic!("{sensor:?} is not in {said}"));
+        let has = |words: &[&str]| words.iter().any(|word| line.contains(word));
+        let health = if has(&["nc,", "Predictive"]) || line.ends_with("nc") {
+            Health::Warning
+        } else if has(&["cr", "Failure", "AC lost", "Fault", "Uncorrectable", "IERR"]) {
+            Health::Critical
+        } else {
+            Health::Ok
+        };
+        assert_eq!(sensor.health, Some(health), "{line}");
+        let value = line.split(',').nth(1).and_then(|text| text.parse().ok());
+        assert_eq!(sensor.measure.map(|one| one.value()), value, "{line}");
+        let unit = sensor.measure.map(|one| match one.unit {
+            Unit::Celsius => "degrees C",
+            Unit::Rpm => "RPM",
+            Unit::Percent => "percent",
+            Unit::Watts => "Watts",
+        });
+        assert!(has(&[unit.unwrap_or_default()]), "{line}");
+    }
+    sensors
+}
+
+/// What makes `ipmi_sim` have a sensor. `formula` is bytes 21 to 30 of a full record; without it the record is a compact one.
+fn sensor(number: u8, name: &str, sensor_type: u8, formula: Option<[u8; 10]>) -> String {
+    let (layout, reading_type, length) = if formula.is_some() {
+        (1, 0x01, 47)
+    } else {
+        (2, 0x6F, 31)
+    };
+    let mut record = vec![
+        0,
+        0,
+        0x51,
+        layout,
+        0,
+        0x20,
+        0,
+        number,
+        7,
+        1,
+        0x7F,
+        0x48,
+        sensor_type,
+        reading_type,
+    ];
+    record.resize(20, 0);
+    record.extend(formula.unwrap_or([0xC0, 0, 0, 0, 0, 0, 0, 0, 0, 0]));
+    record.resize(length, 0);
+    record.push(0xC0 | u8::try_from(name.len()).expect("short"));
+    record.extend(name.bytes());
+    record[4] = u8::try_from(record.len() - 5).expect("short");
+    let record: Vec<String> = record.iter().map(u8::to_string).collect();
+    let events = " 111111111111111".repeat(4);
+    format!(
+        "main_sdr_add 0x20 {}\nsensor_add 0x20 0 {number} {sensor_type} {reading_type}\n\
+         sensor_set_event_support 0x20 0 {number} enable scanning per-state{events}\n",
+        record.join(" ")
+    )
+}
+
+#[tokio::test]
+async fn the_client_reads_from_ipmi_sim_what_ipmitool_reads() {
+    let analog = [
+        ("Plain", 1, [0x00, 1, 0, 0, 1, 0, 0, 0, 0, 0], 41),
+        (
+            "Two's complement",
+            1,
+            [0x80, 1, 0, 0, 1, 0, 0, 0, 0, 0],
+            0xF6,
+        ),
+        (
+            "One's complement",
+            1,
+            [0x40, 1, 0, 0, 1, 0, 0, 0, 0, 0],
+            0xF6,
+        ),
+        (
+            "Offset",
+            1,
+            [0x00, 1, 0, 0, 25, 0, 0x80, 0xC0, 0, 0xE1],
+            205,
+        ),
+        ("Falling", 1, [0x00, 1, 0, 0, 0xFF, 0xC0, 100, 0, 0, 0], 30),
+        ("Stopped", 4, [0x00, 18, 0, 0, 0x2C, 0x40, 0, 0, 0, 0], 3),
+        ("Period", 4, [0x00, 18, 0, 7, 4, 0, 0, 0, 0, 0xA0], 50),
+        ("Duty", 4, [0x01, 0, 0, 0, 0x88, 0x40, 0, 0, 0, 0xD0], 90),
+        ("Drawn", 3, [0x00, 6, 0, 0, 14, 0, 0, 0, 0, 0], 225),
+        ("Volts", 2, [0x00, 4, 0, 0, 1, 0, 0, 0, 0, 0], 12),
+    ];
+    let mut lines = Vec::new();
+    for ((name, sensor_type, formula, raw), number) in analog.into_iter().zip(1..) {
+        lines.push(sensor(number, name, sensor_type, Some(formula)));
+        lines.push(format!(
+            "sensor_set_threshold 0x20 0 {number} settable 111111 255 220 200 0 5 10\n"
+        ));
+        lines.push(format!("sensor_set_value 0x20 0 {number} {raw} 0\n"));
+    }
+    let discrete = [
+        ("PSU 1", 8, 0),
+        ("PSU 2", 8, 3),
+        ("Bay 1", 13, 1),
+        ("Bay 2", 13, 2),
+        ("DIMM", 12, 1),
+        ("CPU", 7, 0),
+    ];
+    for ((name, sensor_type, state), number) in discrete.into_iter().zip(20..) {
+        lines.push(sensor(number, name, sensor_type, None));
+        lines.push(format!("sensor_set_bit 0x20 0 {number} {state} 1 0\n"));
+    }
+    // A record without its sensor.
+    lines.extend(
+        sensor(40, "Empty", 13, None)
+            .lines()
+            .next()
+            .map(|line| format!("{line}\n")),
+    );
+    let sim = Sim::with(&lines.concat()).await;
+    let reader = IpmiTarget {
+        username: "reader".into(),
+        privilege: Privilege::User,
+        ..IpmiTarget::clone(&sim.target())
+    };
+    let sensors = confirmed(reader).await;
+    assert_eq!(
+        sensors.len(),
+        analog.len() - 1 + discrete.len(),
+        "{sensors:#?}"
+    );
+    for health in Health::ALL {
+        assert!(
+            sensors
+                .iter()
+                .any(|one| one.measure.is_some() && one.health == Some(health)),
+            "{sensors:#?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_part_of_a_simulated_machine_can_fail() {
+    let ipmi_layout = Layout::Ports {
+        address: Ipv4Addr::LOCALHOST.into(),
+        first: 0,
+    };
+    let farm = Farm::start(FarmConfig {
+        ipmi: 1,
+        ipmi_layout,
+        ..FarmConfig::default()
+    })
+    .await
+    .expect("a farm");
+    let address = farm.machine(0).and_then(|one| one.ipmi).expect("a BMC");
+    let target = IpmiTarget {
+        address: "127.0.0.1".into(),
+        port: address.port(),
+        username: "admin".into(),
+        password: Secret::new("password".into()),
+        privilege: Privilege::User,
+        protocol: IpmiProtocol::V2_0,
+        cipher_suite: None,
+        kg: None,
+        keep_boot: None,
+    };
+    for (part, name) in [
+        (Part::Fan, "Fan 2"),
+        (Part::Cooling, "CPU Temp"),
+        (Part::PowerSupply, "PSU 1"),
+        (Part::Disk, "Disk 1"),
+        (Part::Memory, "DIMM 1"),
+    ] {
+        farm.inject(0, Fault::Broken { part }).expect("a fault");
+        let sensors = confirmed(target.clone()).await;
+        let bad = sensors.iter().filter(|one| one.health != Some(Health::Ok));
+        assert_eq!(Vec::from_iter(bad.map(|one| &*one.name)), [name]);
+    }
+}

@@ -1,0 +1,55 @@
+//! The sensors of a machine in the lines of `baton node`.
+
+use super::status::word;
+use super::{LOOK_EVERY, Operator, list};
+use serde_json::Value;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long new readings are waited for. Whoever asks about a node with a dead BMC wants the rest of the answer soon.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+impl Operator {
+    /// What is known of the sensors of a node; null from a conductor of a version without sensors.
+    pub(super) async fn sensors(&self, node: &str) -> Value {
+        let path = format!("/admin/v1/nodes/{node}/sensors");
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let told = self.get(&path).await.unwrap_or_default();
+            if told["reading"] != true || Instant::now() >= deadline {
+                return told;
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+/// The highest values, each sensor that is not OK, and why readings are missing.
+pub(super) fn lines(told: &Value) -> Vec<String> {
+    let amount =
+        |of: &Value, unit: &Value| Some(format!("{} {}", of["value"].as_f64()?, word(unit)));
+    let (all, mut lines) = (list(&told["sensors"]), Vec::new());
+    if let Some(at) = told["read_at"].as_str() {
+        lines.push(format!("{}, read at {at}", all.len()));
+    }
+    let highest = list(&told["highest"]).iter();
+    let highest: Vec<String> = highest
+        .filter_map(|one| amount(list(&one["points"]).last()?, &one["unit"]))
+        .collect();
+    lines.extend((!highest.is_empty()).then(|| format!("highest: {}", highest.join(", "))));
+    for sensor in all {
+        if let Some(health) = sensor["health"].as_str().filter(|health| *health != "OK") {
+            let value = amount(sensor, &sensor["unit"]).map(|text| format!(", {text}"));
+            lines.push(format!(
+                "{health}: {}{}",
+                word(&sensor["name"]),
+                value.unwrap_or_default()
+            ));
+        }
+    }
+    lines.extend(told["problem"].as_str().map(str::to_owned));
+    if told["reading"] == true {
+        lines.push("being read; ask again in a moment".to_owned());
+    }
+    lines
+}

@@ -1,0 +1,20 @@
+//! `[sensor_data]`: periodic reads of sensors.
+
+use crate::option::kinds::Seconds;
+use crate::option::section::section;
+
+section! {
+    /// Periodic reads of temperatures, fans, power and the health of parts. Without them, baton reads the sensors of a machine only
+    /// while somebody looks at it.
+    pub struct SensorDataSection in "sensor_data";
+    fixed because "conductors read this option only when they start";
+
+    /// Read sensors periodically, for the metrics and the page of each machine. baton sends no notifications with the readings.
+    send_sensor_data: bool = false, live;
+    /// Time between two periodic reads of the sensors of a machine.
+    interval: Seconds = 600, live, min(1);
+    /// Also read the sensors of nodes that are not `active`.
+    enable_for_undeployed_nodes: bool = false, live;
+    /// If false, there are no periodic reads even with `send_sensor_data`.
+    enable_for_nodes: bool = true, live;
+}

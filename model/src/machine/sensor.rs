@@ -1,0 +1,230 @@
+//! Sensors and health of a machine.
+//!
+//! All sensors of a machine take up to hundreds of requests, and a BMC gets one call at a time. So one call reads one
+//! [`SensorSource`], and its answer names further ones. Power sync and work get their turn between two of them.
+
+use crate::ids::WallMs;
+use serde::{Deserialize, Serialize};
+
+/// How a BMC judges its machine or a part of it. The worst is the greatest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Health {
+    /// Nothing is wrong.
+    Ok,
+    /// It works, and somebody should look at it.
+    Warning,
+    /// It has failed, or is about to.
+    Critical,
+}
+
+impl Health {
+    /// All of them, the best first.
+    pub const ALL: [Self; 3] = [Self::Ok, Self::Warning, Self::Critical];
+
+    /// The word of Redfish and Ironic.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Ok => "OK",
+            Self::Warning => "Warning",
+            Self::Critical => "Critical",
+        }
+    }
+
+    /// What a word means, if anything.
+    #[must_use]
+    pub fn from_word(word: &str) -> Option<Self> {
+        let is_meant = |health: &Self| health.as_str().eq_ignore_ascii_case(word);
+        Self::ALL.into_iter().find(is_meant)
+    }
+}
+
+/// What a sensor watches.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum SensorKind {
+    /// The machine as a whole, or its processors.
+    System,
+    /// A temperature.
+    Temperature,
+    /// A fan.
+    Fan,
+    /// A power supply, or what is drawn from it.
+    Power,
+    /// A disk or its controller.
+    Disk,
+    /// All memory, or one module.
+    Memory,
+}
+
+impl SensorKind {
+    /// All of them, in the order of their numbers.
+    pub const ALL: [Self; 6] = [
+        Self::System,
+        Self::Temperature,
+        Self::Fan,
+        Self::Power,
+        Self::Disk,
+        Self::Memory,
+    ];
+
+    /// Its word in the admin API and in metrics.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::System => "system",
+            Self::Temperature => "temperature",
+            Self::Fan => "fan",
+            Self::Power => "power",
+            Self::Disk => "disk",
+            Self::Memory => "memory",
+        }
+    }
+}
+
+/// What a sensor measures in.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Unit {
+    /// Degrees Celsius.
+    Celsius,
+    /// Revolutions per minute.
+    Rpm,
+    /// Percent of the full speed of a fan.
+    Percent,
+    /// Watts.
+    Watts,
+}
+
+impl Unit {
+    /// All of them, in the order of their numbers.
+    pub const ALL: [Self; 4] = [Self::Celsius, Self::Rpm, Self::Percent, Self::Watts];
+
+    /// Its symbol.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Celsius => "°C",
+            Self::Rpm => "RPM",
+            Self::Percent => "%",
+            Self::Watts => "W",
+        }
+    }
+
+    /// What is measured in it.
+    #[must_use]
+    pub const fn kind(self) -> SensorKind {
+        match self {
+            Self::Celsius => SensorKind::Temperature,
+            Self::Rpm | Self::Percent => SensorKind::Fan,
+            Self::Watts => SensorKind::Power,
+        }
+    }
+}
+
+/// A measured value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Measure {
+    thousandths: i32,
+    /// Its unit.
+    pub unit: Unit,
+}
+
+impl Measure {
+    /// `None` from a million on: no sensor measures that.
+    #[must_use]
+    #[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
+    pub fn new(value: f64, unit: Unit) -> Option<Self> {
+        let thousandths = (value.abs() < 1e6).then(|| (value * 1000.0).round() as i32)?;
+        Some(Self { thousandths, unit })
+    }
+
+    /// The number.
+    #[must_use]
+    pub fn value(self) -> f64 {
+        f64::from(self.thousandths) / 1000.0
+    }
+}
+
+/// One sensor or part, as it was read.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Sensor {
+    /// What it watches.
+    pub kind: SensorKind,
+    /// What the BMC calls it.
+    pub name: Box<str>,
+    /// What it measures.
+    pub measure: Option<Measure>,
+    /// How the BMC judges it.
+    pub health: Option<Health>,
+}
+
+impl Sensor {
+    /// Whether it says nothing at the moment, like that of an empty slot.
+    #[must_use]
+    pub const fn is_blank(&self) -> bool {
+        self.measure.is_none() && self.health.is_none()
+    }
+}
+
+/// Where a BMC tells of sensors.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub enum SensorSource {
+    /// Where the search for all of them begins.
+    All,
+    /// The Redfish resource at this path.
+    Resource(Box<str>),
+    /// The IPMI sensor data record with this id.
+    Record(u16),
+    /// The IPMI sensor that this record describes.
+    Described(Box<[u8]>),
+}
+
+/// What one source tells.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct SensorPart {
+    /// Its sensors, blank ones included.
+    pub sensors: Vec<Sensor>,
+    /// Where there are more.
+    pub more: Vec<SensorSource>,
+}
+
+/// The highest value in each unit, in the order of [`Unit::ALL`].
+pub type Peaks = [Option<Measure>; Unit::ALL.len()];
+
+/// The sensors of a machine in a few numbers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SensorDigest {
+    /// The highest values.
+    pub peaks: Peaks,
+    /// The worst health of each kind, in the order of [`SensorKind::ALL`].
+    pub worst: [Option<Health>; SensorKind::ALL.len()],
+}
+
+impl SensorDigest {
+    /// That of these sensors.
+    #[must_use]
+    pub fn of(sensors: &[Sensor]) -> Self {
+        let peaks = Unit::ALL.map(|unit| {
+            let all = sensors.iter().filter_map(|sensor| sensor.measure);
+            all.filter(|one| one.unit == unit)
+                .max_by_key(|one| one.thousandths)
+        });
+        let worst = SensorKind::ALL.map(|kind| {
+            let of_kind = sensors.iter().filter(|sensor| sensor.kind == kind);
+            of_kind.filter_map(|sensor| sensor.health).max()
+        });
+        Self { peaks, worst }
+    }
+}
+
+/// What the conductor of a node knows of its sensors.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct SensorReport {
+    /// The last readings, by kind.
+    pub sensors: Vec<Sensor>,
+    /// The peaks of each read, the oldest first. The last one is that of `sensors`.
+    pub history: Vec<(WallMs, Peaks)>,
+    /// Whether they are being read.
+    pub is_reading: bool,
+    /// Why readings are old or missing.
+    pub problem: Option<Box<str>>,
+}

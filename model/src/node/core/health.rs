@@ -1,0 +1,170 @@
+//! When sensors are read, and what the node's `health` is.
+//!
+//! Sensors are read beside the phases of the core. What becomes of these calls changes nothing that power sync or work decide by.
+
+use super::{Context, Effect, NodeCore, READ_LOST_AFTER, ReadError};
+use crate::command::NodeChange;
+use crate::env::Mono;
+use crate::hardware::PowerDriver;
+use crate::ids::Ticket;
+use crate::machine::{Answer, BmcError, Call, Health, SensorDigest, SensorPart, SensorReport};
+use crate::node::edit::NodeEdit;
+use crate::node::kept::Kept;
+use crate::node::provision::ProvisionState;
+use crate::node::record::NodeRecord;
+use crate::node::sensors::Readings;
+use crate::pool::Priority;
+use std::time::Duration;
+
+/// However many people look at a machine, its BMC has this pause between two rounds.
+const LOOK_EVERY: Duration = Duration::from_secs(30);
+/// Readings that nothing renews are dropped after this time, so that a look at each machine does not cost memory for ever.
+const KEEP_FOR: Duration = Duration::from_secs(3600);
+
+/// The sensors of a machine that somebody has looked at, or that are read periodically.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sensing {
+    readings: Readings,
+    /// The call that is under way, and since when.
+    asked: Option<(Ticket, Mono)>,
+    /// When the last call ended.
+    heard: Option<Mono>,
+    /// When the next periodic round begins.
+    due: Option<Mono>,
+    /// The BMC refused the login. Only a read of the power state tries it again: BMCs lock accounts.
+    is_refused: bool,
+}
+
+impl NodeCore {
+    /// The last readings in short, if they are renewed periodically.
+    #[must_use]
+    pub fn sensor_digest(&self) -> Option<SensorDigest> {
+        let sensing = self.sensing.as_ref().filter(|one| one.due.is_some())?;
+        sensing.readings.digest()
+    }
+
+    /// The time between periodic reads, if this node has them.
+    fn sensor_interval(&self, context: Context<'_>) -> Option<Duration> {
+        let (node, knobs) = (&self.record, context.knobs);
+        knobs.sensor_interval.filter(|_| {
+            (knobs.sensors_of_undeployed || node.provision_state == ProvisionState::Active)
+                && !node.maintenance
+                && PowerDriver::of(node).has_bmc()
+        })
+    }
+
+    /// Why the BMC is not asked for sensors now.
+    fn sensor_pause(&self) -> Option<&'static str> {
+        let is_refused = self.sensing.as_ref().is_some_and(|one| one.is_refused);
+        if is_refused || self.record.login_refused.is_some() {
+            Some("the BMC has refused the login")
+        } else if self.record.is_locked() {
+            Some("sensors are not read while work is running on the node")
+        } else {
+            None
+        }
+    }
+
+    /// Somebody looks at the machine: he gets what is known, and old readings are renewed.
+    pub(super) fn look_at_sensors(&mut self, now: Mono) -> SensorReport {
+        let pause = self.sensor_pause();
+        let sensing = self.sensing.get_or_insert_default();
+        if pause.is_none() && sensing.heard.is_none_or(|at| now.since(at) >= LOOK_EVERY) {
+            sensing.readings.begin(now);
+        }
+        let mut report = sensing.readings.report();
+        if let Some(pause) = pause {
+            (report.is_reading, report.problem) = (false, Some(pause.into()));
+        }
+        report
+    }
+
+    /// Makes the next call for sensors, if one is due. Returns when the next periodic round is.
+    pub(super) fn sense(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> Option<Mono> {
+        let (now, interval) = (context.now, self.sensor_interval(context));
+        if interval.is_none() {
+            let sensing = self.sensing.as_ref()?;
+            let is_old = sensing.heard.is_none_or(|at| now.since(at) >= KEEP_FOR);
+            if is_old && sensing.readings.source().is_none() {
+                self.sensing = None;
+                return None;
+            }
+        }
+        let may_ask = context.is_owner && self.sensor_pause().is_none();
+        let sensing = self.sensing.get_or_insert_default();
+        sensing.due = interval.map(|interval| match sensing.due {
+            Some(due) if due > now => due.min(now + interval),
+            Some(_) => {
+                sensing.readings.begin(now);
+                now + interval
+            }
+            // The first rounds of a fleet spread over one interval.
+            None => {
+                let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
+                now + Duration::from_millis(context.chance[0] % millis.max(1))
+            }
+        });
+        let is_free = sensing
+            .asked
+            .is_none_or(|(_, at)| now.since(at) >= READ_LOST_AFTER);
+        if let Some(source) = sensing.readings.source().filter(|_| may_ask && is_free) {
+            let call = Call::ReadSensors(source.clone());
+            sensing.asked = Some((self.contact.call(call, Priority::Sensors, out), now));
+        }
+        sensing.due
+    }
+
+    /// Whoever waits for the answer with this ticket, if it is about sensors.
+    pub(super) fn sensing_for(&mut self, ticket: Ticket) -> Option<&mut Sensing> {
+        let sensing = self.sensing.as_deref_mut()?;
+        (sensing.asked?.0 == ticket).then_some(sensing)
+    }
+
+    /// What a changed record means for the readings.
+    pub(super) fn note_for_sensors(&mut self, old: &NodeRecord) {
+        let (node, Some(sensing)) = (&self.record, &mut self.sensing) else {
+            return;
+        };
+        sensing.is_refused &= old.login_reason == node.login_reason;
+        if old.power_state != node.power_state || old.health() != node.health() {
+            sensing.readings.search_again();
+        }
+    }
+
+    /// The BMC has answered a read of the power state.
+    pub(super) fn note_health(&mut self, health: Option<Health>) {
+        self.health = health;
+        if let Some(sensing) = &mut self.sensing {
+            sensing.is_refused = false;
+        }
+    }
+
+    /// The change that brings `health` up to the last read. Only power sync asks, so a part that flaps causes one write per interval.
+    pub(super) fn health_news(&self, context: Context<'_>) -> Option<NodeChange> {
+        let recorded = self.record.health();
+        let mut health = self.health;
+        // IPMI has no verdict on the whole machine.
+        if let Some(sensing) = self.sensing.as_ref().filter(|one| one.due.is_some())
+            && PowerDriver::of(&self.record) == PowerDriver::Ipmi
+        {
+            health = health.max(sensing.readings.worst(recorded));
+        }
+        let health = health.filter(|_| context.knobs.health);
+        (health != recorded).then(|| {
+            let field = Kept::field("health", &health.map(Health::as_str).into());
+            NodeChange::Edit(NodeEdit::Keep(field))
+        })
+    }
+}
+
+impl Sensing {
+    pub(super) fn hear(&mut self, context: Context<'_>, result: Result<Answer, ReadError>) {
+        (self.asked, self.heard) = (None, Some(context.now));
+        self.is_refused = matches!(result, Err(ReadError::Bmc(BmcError::Refused { .. })));
+        let told = result.map(|answer| match answer {
+            Answer::SensorPart(part) => part,
+            _ => SensorPart::default(),
+        });
+        self.readings.hear(context.now, context.wall, told);
+    }
+}

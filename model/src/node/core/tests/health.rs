@@ -1,0 +1,195 @@
+//! Health, sensors, and since when a node has its trouble.
+
+use super::*;
+use crate::machine::{
+    Health, Measure, Sensor, SensorKind, SensorPart, SensorReport, SensorSource, Unit,
+};
+use crate::node::record::Onsets;
+use crate::node::sensors::{HISTORY_MAX, SENSORS_MAX, SOURCES_MAX};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// What the BMC says of its hardware.
+#[derive(Default)]
+pub(super) struct Hardware {
+    /// With the power state.
+    pub(super) health: Option<Health>,
+    fan: Option<Health>,
+    has_no_end: bool,
+    error: Option<ReadError>,
+    calls: usize,
+}
+
+impl Hardware {
+    pub(super) fn answer(&mut self, source: &SensorSource) -> Result<Answer, ReadError> {
+        self.calls += 1;
+        self.error.clone().map_or(Ok(()), Err)?;
+        let mut part = SensorPart::default();
+        let mut next = 0;
+        if let SensorSource::Record(id) = source {
+            next = id + u16::from(self.has_no_end);
+            part.sensors.push(Sensor {
+                kind: SensorKind::Fan,
+                name: "Fan".into(),
+                measure: Measure::new(4200.0, Unit::Rpm),
+                health: self.fan,
+            });
+        }
+        part.more.push(SensorSource::Record(next));
+        Ok(Answer::SensorPart(part))
+    }
+}
+
+fn world() -> World {
+    let mut world = World::new(|_| {});
+    world.commit(Command::RaiseLevel(2));
+    world
+}
+
+fn look(world: &mut World) -> SensorReport {
+    world.request(9, NodeRequest::Ask(Call::ReadSensors(SensorSource::All)));
+    match world.answers.pop() {
+        Some((9, Ok(NodeAnswer::Machine(told)))) => match *told {
+            Answer::Sensors(report) => *report,
+            other => panic!("{other:?}"),
+        },
+        other => panic!("{other:?}"),
+    }
+}
+
+fn wrong_password() -> ReadError {
+    ReadError::Bmc(BmcError::Refused {
+        bmc: "192.0.2.1:623".into(),
+        username: "admin".into(),
+        reason: "HTTP 401".into(),
+    })
+}
+
+#[test]
+fn an_attempt_that_fails_again_does_not_change_since_when_there_is_trouble() {
+    for (bmc, minutes) in [
+        (dead(), 10),
+        (Err(wrong_password()), 1),
+        (Err(wrong_password()), 10),
+    ] {
+        let mut world = world();
+        world.bmc = bmc;
+        world.advance(MINUTE * minutes);
+        let (began, asked) = (Onsets::of(world.record()), WallMs(world.now.0));
+        assert_ne!(began, Onsets::default());
+        world.power(1, PowerRequest::On);
+        world.advance(MINUTE * 2);
+        assert!(world.record().updated_at >= Some(asked));
+        assert_eq!(Onsets::of(world.record()), began);
+        world.bmc = Ok(PowerReading::On);
+        world.advance(MINUTE * 10);
+        assert_eq!(world.record().onsets, None);
+    }
+}
+
+#[test]
+fn beside_an_older_version_only_what_it_knows_is_stored() {
+    let mut world = World::new(|_| {});
+    world.hardware.health = Some(Health::Critical);
+    world.advance(MINUTE);
+    assert_eq!(world.record().health(), Some(Health::Critical));
+    assert_eq!((&world.record().onsets, world.history()), (&None, vec![]));
+}
+
+#[test]
+fn health_comes_with_power_sync_and_only_its_changes_are_written() {
+    let mut world = world();
+    for health in [Health::Ok, Health::Critical, Health::Ok] {
+        let before = world.index;
+        world.hardware.health = Some(health);
+        world.advance(MINUTE * 20);
+        assert_eq!(
+            (world.record().health(), world.index),
+            (Some(health), before + 1)
+        );
+    }
+    assert_eq!((world.history().len(), world.hardware.calls), (2, 0));
+    world.knobs.health = false;
+    world.advance(MINUTE * 2);
+    assert_eq!(world.record().health(), None);
+}
+
+#[test]
+fn sensors_are_read_while_somebody_looks_and_forgotten_afterwards() {
+    let mut world = world();
+    let written = world.index;
+    assert!(look(&mut world).is_reading);
+    assert_eq!(
+        (look(&mut world).sensors.len(), world.hardware.calls),
+        (1, 2)
+    );
+    world.advance(MINUTE * 10);
+    look(&mut world);
+    // The second round goes straight to the fan.
+    assert_eq!(
+        (look(&mut world).history.len(), world.hardware.calls),
+        (2, 3)
+    );
+    world.advance(MINUTE * 63);
+    assert!(world.core.sensing.is_none());
+    assert_eq!(world.index, written);
+}
+
+#[test]
+fn sensors_wait_for_work() {
+    let mut world = world();
+    world.power(1, PowerRequest::Off);
+    assert!(
+        look(&mut world)
+            .problem
+            .is_some_and(|text| text.contains("work"))
+    );
+    assert_eq!(world.hardware.calls, 0);
+}
+
+#[test]
+fn sensors_that_cannot_be_read_leave_the_node_alone() {
+    // A refused login is tried again only after one that worked.
+    for (error, calls_max) in [(dead().unwrap_err(), 121), (wrong_password(), 11)] {
+        let mut world = world();
+        world.knobs.sensor_interval = Some(MINUTE / 6);
+        world.hardware.error = Some(error);
+        let written = world.index;
+        world.advance(MINUTE * 20);
+        assert!((10..=calls_max).contains(&world.hardware.calls));
+        assert_eq!(
+            (world.index, world.failures(), world.reads),
+            (written, 0, 10)
+        );
+        assert!(look(&mut world).problem.is_some());
+    }
+}
+
+#[test]
+fn periodic_reads_give_an_ipmi_node_a_health_that_survives_a_takeover() {
+    let mut world = world();
+    world.knobs.sensor_interval = Some(MINUTE);
+    world.hardware.fan = Some(Health::Critical);
+    world.advance(MINUTE * 200);
+    assert_eq!(look(&mut world).history.len(), HISTORY_MAX);
+    world.hardware.error = dead().err();
+    world.rebuild();
+    world.advance(MINUTE * 5);
+    assert_eq!(world.record().health(), Some(Health::Critical));
+    (world.hardware.error, world.hardware.fan) = (None, Some(Health::Ok));
+    world.advance(MINUTE * 5);
+    assert_eq!(world.record().health(), Some(Health::Ok));
+}
+
+#[test]
+fn a_bmc_with_endless_sensors_is_read_up_to_the_limit() {
+    let mut world = world();
+    world.hardware.has_no_end = true;
+    look(&mut world);
+    let report = look(&mut world);
+    assert_eq!(
+        (report.sensors.len(), world.hardware.calls),
+        (SENSORS_MAX, SOURCES_MAX)
+    );
+    assert!(report.problem.is_some_and(|text| text.contains("at most")));
+}

@@ -1,0 +1,160 @@
+//! The sensor readings of one machine, in the memory of its conductor, and the round that renews them source by source.
+//!
+//! A *search* follows everything that the BMC names. The rounds after it read only the sources that had sensors.
+
+use super::interface::ReadError;
+use crate::env::Mono;
+use crate::ids::WallMs;
+use crate::machine::{
+    ErrorClass, Health, Sensor, SensorDigest, SensorPart, SensorReport, SensorSource,
+};
+use std::time::Duration;
+
+/// Sensors that are kept. A server with eight GPUs has some 200 of the kinds that are read.
+pub(super) const SENSORS_MAX: usize = 512;
+/// Sources of one round. Over IPMI, each sensor has two.
+pub(super) const SOURCES_MAX: usize = 2 * SENSORS_MAX;
+/// Reads whose peaks are kept: a day at Ironic's interval, in 6 KiB.
+pub(super) const HISTORY_MAX: usize = 144;
+/// After so many failed calls in a row the fault is with the BMC and not with one source, and the round ends.
+const FAILURES_MAX: u8 = 3;
+/// How long the result of a search is used: a disk that is plugged in is seen after this time.
+const SEARCH_EVERY: Duration = Duration::from_secs(3600);
+
+/// One read of all sensors.
+#[derive(Clone, Debug, Default)]
+struct Round {
+    is_search: bool,
+    sources: Vec<SensorSource>,
+    /// How many of them have been asked.
+    done: usize,
+    /// Those that had sensors.
+    useful: Vec<SensorSource>,
+    sensors: Vec<Sensor>,
+    failures: u8,
+    problem: Option<Box<str>>,
+}
+
+impl Round {
+    fn add(&mut self, part: SensorPart) {
+        let sensors = part.sensors.into_iter();
+        self.sensors.extend(sensors.filter(|one| !one.is_blank()));
+        for source in part.more {
+            if self.is_search && !self.sources.contains(&source) {
+                self.sources.push(source);
+            }
+        }
+        if self.sensors.len() > SENSORS_MAX || self.sources.len() > SOURCES_MAX {
+            self.sensors.truncate(SENSORS_MAX);
+            self.sources.truncate(SOURCES_MAX);
+            let text = format!(
+                "baton reads at most {SENSORS_MAX} sensors from {SOURCES_MAX} places, and the BMC has more"
+            );
+            self.problem = Some(text.into());
+        }
+    }
+}
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Readings {
+    report: SensorReport,
+    /// Of the last round, if it brought anything.
+    digest: Option<SensorDigest>,
+    /// The sources that the last search found, and until when they are used.
+    found: Option<(Vec<SensorSource>, Mono)>,
+    round: Option<Round>,
+}
+
+impl Readings {
+    /// Begins a round, unless one is under way.
+    pub(super) fn begin(&mut self, now: Mono) {
+        self.found.take_if(|(_, until)| *until <= now);
+        let known = self.found.as_ref().map(|(sources, _)| sources);
+        self.round.get_or_insert_with(|| Round {
+            is_search: known.is_none(),
+            sources: known.cloned().unwrap_or_else(|| vec![SensorSource::All]),
+            ..Round::default()
+        });
+    }
+
+    /// What to ask next; `None` between rounds.
+    pub(super) fn source(&self) -> Option<&SensorSource> {
+        let round = self.round.as_ref()?;
+        round.sources.get(round.done)
+    }
+
+    /// Takes the answer of [`Self::source`].
+    pub(super) fn hear(&mut self, now: Mono, wall: WallMs, told: Result<SensorPart, ReadError>) {
+        let (Some(source), Some(mut round)) = (self.source().cloned(), self.round.take()) else {
+            return;
+        };
+        round.done += 1;
+        match told {
+            Ok(part) => {
+                round.failures = 0;
+                round
+                    .useful
+                    .extend((!part.sensors.is_empty()).then_some(source));
+                round.add(part);
+            }
+            Err(error) => {
+                let is_of_source = matches!(&error, ReadError::Bmc(error) if error.class() != ErrorClass::NeedsOperator);
+                round.failures += if is_of_source { 1 } else { FAILURES_MAX };
+                round.problem = Some(error.to_string().into());
+            }
+        }
+        if round.done < round.sources.len() && round.failures < FAILURES_MAX {
+            self.round = Some(round);
+        } else {
+            self.end(now, wall, round);
+        }
+    }
+
+    fn end(&mut self, now: Mono, wall: WallMs, mut round: Round) {
+        if round.is_search && round.problem.is_none() && !round.useful.is_empty() {
+            self.found = Some((round.useful, now + SEARCH_EVERY));
+        }
+        let report = &mut self.report;
+        report.problem = round.problem;
+        self.digest = (!round.sensors.is_empty()).then(|| SensorDigest::of(&round.sensors));
+        let Some(digest) = self.digest else {
+            report
+                .problem
+                .get_or_insert_with(|| "the BMC reports no sensors".into());
+            return;
+        };
+        round.sensors.sort_by_key(|sensor| sensor.kind);
+        round.sensors.shrink_to_fit();
+        report.sensors = round.sensors;
+        if report.history.len() >= HISTORY_MAX {
+            report.history.remove(0);
+        }
+        report.history.push((wall, digest.peaks));
+    }
+
+    /// The machine may show other parts now.
+    pub(super) fn search_again(&mut self) {
+        self.found = None;
+    }
+
+    pub(super) const fn digest(&self) -> Option<SensorDigest> {
+        self.digest
+    }
+
+    /// The worst health of all sensors. The part that a round has missed may be the one that led to `recorded`.
+    pub(super) fn worst(&self, recorded: Option<Health>) -> Option<Health> {
+        let seen = self
+            .digest
+            .and_then(|digest| digest.worst.into_iter().max()?);
+        let is_whole = self.digest.is_some() && self.report.problem.is_none();
+        seen.max(recorded.filter(|_| !is_whole))
+    }
+
+    pub(super) fn report(&self) -> SensorReport {
+        SensorReport {
+            is_reading: self.round.is_some(),
+            ..self.report.clone()
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Reads of sensors use only what nobody else wants.
+
+use super::*;
+
+#[test]
+fn sensors_leave_half_of_the_places_free() {
+    let told = PoolSettings::default();
+    // In many blocks, and in one.
+    for (step, places) in [(100, told.limit_initial), (1, told.block_max)] {
+        let mut rig = Rig::new(told.clone());
+        for bmc in 1..100 {
+            rig.submit(job(rig.now, bmc * step, Priority::Sensors));
+        }
+        rig.pass(secs(2));
+        assert_eq!(rig.started().len(), places / 2);
+        rig.ask(job(rig.now, 0, Priority::Sync), Outcome::Answered);
+    }
+}
+
+#[test]
+fn at_one_bmc_sensors_take_neither_a_turn_nor_a_place_in_the_queue() {
+    let mut rig = Rig::new(PoolSettings::default());
+    let mut ids = vec![rig.submit(job(rig.now, 1, Priority::Sync))];
+    let sensors = rig.submit(job(rig.now, 1, Priority::Sensors));
+    for _ in 0..rig.pool.settings().queue_per_bmc_max {
+        ids.push(rig.submit(job(rig.now, 1, Priority::Sync)));
+    }
+    for id in ids.into_iter().chain([sensors]) {
+        assert_eq!(rig.started(), [id]);
+        rig.end(id, Outcome::Answered);
+    }
+}
+
+#[test]
+fn sensors_open_no_breaker_and_leave_a_silent_bmc_alone() {
+    let mut rig = Rig::new(PoolSettings::default());
+    for error in [silent(), silent(), silent(), refused()] {
+        rig.ask(job(rig.now, 1, Priority::Sensors), Outcome::Failed(&error));
+    }
+    rig.ask(job(rig.now, 1, Priority::Sync), Outcome::Failed(&silent()));
+    let refusal = rig.refusal(job(rig.now, 1, Priority::Sensors));
+    assert_eq!(refusal.last_error(), Some(&silent()));
+}
