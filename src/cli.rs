@@ -1,6 +1,6 @@
 //! The command line: what can be asked of the binary, and who answers. An error goes to standard error with its causes.
 
-use crate::{cluster, former, output, run, simulators};
+use crate::{aliases, cluster, output, run, simulators};
 use anyhow::Context as _;
 use baton_api::{Case, Policy, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
@@ -130,7 +130,7 @@ pub(crate) fn main() -> ExitCode {
     CompleteEnv::with_factory(Cli::command).complete();
     let cli = Cli::parse();
     let line = std::env::args_os().filter_map(|word| word.into_string().ok());
-    for warning in former::warnings(line, &Cli::command()) {
+    for warning in aliases::warnings(line, &Cli::command()) {
         output::warn(&warning);
     }
     match dispatch(cli.command) {

@@ -3,12 +3,12 @@
 //! This crate is the composition root: the command line, and the only place that sees every layer and joins siblings
 //! through the traits of `model::port`. It decides nothing about machines. A subcommand is one file.
 
+mod aliases;
 mod cli;
 mod clocks;
 mod cluster;
 #[cfg(test)]
 mod contract;
-mod former;
 mod logging;
 mod output;
 mod run;

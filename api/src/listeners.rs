@@ -7,7 +7,7 @@ use crate::admin::{AdminApi, AdminToken, ApiPorts};
 use crate::audit::AuditLog;
 use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
-use crate::http::foreign::{name_of, refuse_foreign_page};
+use crate::http::csrf::{name_of, refuse_foreign_page};
 use crate::http::identity::{Peer, is_public};
 use crate::http::service::PublicApi;
 use crate::listen::server::{ServeOptions, serve};

@@ -10,7 +10,7 @@ use crate::identity::Retired;
 use crate::lease::LeaderLease;
 use crate::membership;
 use crate::peer::Local;
-use crate::peer::lives::Lives;
+use crate::peer::incarnations::Lives;
 use crate::peer::server::Caller;
 use crate::raft::core::{Raft, address_of, hand_over, is_member, read_index};
 use crate::raft::network::Peers;

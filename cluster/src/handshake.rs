@@ -4,7 +4,7 @@
 use crate::answers::Answers;
 use crate::codec::peer::{Hello, Purpose, Refusal, Request, Response, Welcome};
 use crate::join::JoinClient;
-use crate::peer::lives::{Denied, Found, Handshake};
+use crate::peer::incarnations::{Denied, Found, Handshake};
 use crate::peer::server::{Answer, Caller};
 use crate::raft::core::address_of;
 use crate::raft::types::RaftId;

@@ -1,10 +1,11 @@
-//! Talks to conductors as somebody who is no member: looks around, reserves an id, asks to be admitted.
+//! Talks to conductors as somebody who is no member: looks around, reserves an id, asks to be admitted. `start.rs` decides
+//! when, and `membership/admit.rs` is the side of the leader.
 
 use crate::codec::peer::{Card, NotDone, Process, Purpose, Request, Response, Standing};
 use crate::error::ClusterError;
 use crate::peer::Local;
+use crate::peer::incarnations::{Found, Lives};
 use crate::peer::link::{Dialer, Link, LinkError};
-use crate::peer::lives::{Found, Lives};
 use crate::peer::transport::Transport;
 use crate::raft::types::{Member, RaftId};
 use baton_model::ids::ConductorId;

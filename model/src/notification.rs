@@ -289,7 +289,7 @@ impl Found {
 const fn power_set(intent: &Intent) -> Option<Action> {
     match intent.kind {
         IntentKind::Power { request, .. } => Some(Action::PowerSet(request)),
-        IntentKind::Provision { .. } | IntentKind::Command(_) => None,
+        IntentKind::Provision { .. } | IntentKind::Command(_) | IntentKind::Connect(_) => None,
     }
 }
 

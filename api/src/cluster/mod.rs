@@ -24,7 +24,7 @@ use baton_model::node::core::{Rules, check_request};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::wishes::check_wish;
+use baton_model::object::request_checks::check_wish;
 use baton_model::port::agent::Drives;
 use baton_model::port::cluster::Proposer;
 use baton_model::port::compute::Notifier;

@@ -2,8 +2,8 @@
 
 pub(crate) mod body;
 pub(crate) mod call;
+pub(crate) mod csrf;
 pub(crate) mod error;
-pub(crate) mod foreign;
 pub(crate) mod ident;
 pub(crate) mod identity;
 pub(crate) mod metrics;

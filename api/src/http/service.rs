@@ -3,8 +3,8 @@
 
 use super::body::Bodies;
 use super::call::Arrival;
+use super::csrf::{name_of, refuse_foreign_page};
 use super::error::ApiError;
-use super::foreign::{name_of, refuse_foreign_page};
 use super::identity::{AuthStrategy, Identity};
 use super::metrics::Metrics;
 use super::policy::Policy;

@@ -2,7 +2,7 @@
 
 use super::Local;
 use super::frame::{self, Message};
-use super::lives::Lives;
+use super::incarnations::Lives;
 use super::transport::{BoxStream, Proof, Transport};
 use crate::codec::peer::{
     Hello, PROTOCOL, Process, Purpose, Refusal, Request, Response, Welcome, decode_message,

@@ -2,13 +2,13 @@
 //!
 //! [`transport`] opens and accepts streams, in production by TCP, in simulation by the simulator. [`frame`] cuts them
 //! into bounded messages. [`link`] asks, [`server`] answers. A peer of another cluster, one that is not whom it was
-//! taken for, the second of two processes with one identity, and one on an old copy of its data ([`lives`]) are refused
+//! taken for, the second of two processes with one identity, and one on an old copy of its data ([`incarnations`]) are refused
 //! in the first message. [`certs`] makes the certificates that conductors show each other.
 
 pub mod certs;
 pub mod frame;
+pub mod incarnations;
 pub mod link;
-pub mod lives;
 pub mod server;
 pub mod tcp;
 pub mod tls;

@@ -2,18 +2,18 @@
 //!
 //! Ports, chassis, allocations, templates and their kin differ in their fields and in a few rules. Fields are the API's
 //! business ([`Object::body`] holds them by name); what makes two of them collide, what they refer to and when they may
-//! change is decided in [`rules`], inside `apply`, where all of the state is seen at one instant. [`wishes`] refuses more, before a
+//! change is decided in [`rules`], inside `apply`, where all of the state is seen at one instant. [`request_checks`] refuses more, before a
 //! change is proposed.
 
 pub mod allocation;
 pub mod history;
 mod parts;
+pub mod request_checks;
 pub mod rules;
 pub mod runbook;
 mod store;
 pub mod vif;
 pub mod volume;
-pub mod wishes;
 
 #[cfg(test)]
 mod tests;

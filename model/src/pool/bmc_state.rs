@@ -3,9 +3,9 @@
 //! A hundred thousand of these live in memory, so a healthy idle one is one flat struct without allocations; only a
 //! BMC in trouble has a box. The invariant: `flying` is the only conversation with this BMC.
 
+use super::concurrency_limit::QUICK;
 use super::endpoint::{BlockKey, Endpoint, Protocol};
 use super::job::{Class, Job, JobId, Lane, PoolRefusal, Priority};
-use super::knee::QUICK;
 use super::settings::{FIRST_CONTACT, PoolSettings};
 use crate::env::Mono;
 use crate::ids::{LogIndex, NodeId};

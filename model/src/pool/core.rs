@@ -8,17 +8,17 @@
 //! longer than usual, holds its place for seconds and sends next to nothing: it counts as *suspect*, so that dead BMCs
 //! do not take the places of healthy ones.
 
+mod dispatch;
+#[cfg(test)]
+mod invariants;
 mod learn;
-mod leave;
 mod picture;
 mod ready;
-#[cfg(test)]
-mod sound;
 
 use super::bmc_state::BmcState;
+use super::concurrency_limit::Knee;
 use super::endpoint::{BlockKey, BmcKey, Endpoint};
 use super::job::{CLASSES, Class, Failure, Job, JobId, LANES, Lane, PoolRefusal, Priority};
-use super::knee::Knee;
 use super::pace::TokenBucket;
 use super::settings::PoolSettings;
 use super::stats::Counters;

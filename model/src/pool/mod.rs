@@ -6,11 +6,11 @@
 //! submitted ends in exactly one of started or rejected.
 
 mod bmc_state;
+mod concurrency_limit;
 mod core;
 mod endpoint;
 mod histogram;
 mod job;
-mod knee;
 mod pace;
 mod settings;
 mod stats;

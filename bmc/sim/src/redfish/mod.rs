@@ -7,7 +7,6 @@
 mod attributes;
 mod bios;
 pub mod boot;
-mod dress;
 pub mod extras;
 pub mod habits;
 pub mod media;
@@ -22,6 +21,7 @@ mod system;
 #[cfg(test)]
 mod tests;
 pub mod tree;
+mod vendor_responses;
 
 use super::core::Core;
 use super::fault::FaultKind;
@@ -97,11 +97,11 @@ impl RedfishFace {
     pub fn answer(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
         let person = core.personality;
         let habits = &person.habits;
-        let answer = match dress::redirect(habits, request) {
+        let answer = match vendor_responses::redirect(habits, request) {
             Some(elsewhere) => elsewhere,
             None => self.plain_answer(core, now, request),
         };
-        dress::dress(habits, answer)
+        vendor_responses::dress(habits, answer)
     }
 
     fn plain_answer(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {

@@ -6,6 +6,7 @@
 //! node next knows which one was running ([`after_takeover`]).
 
 mod catalog;
+mod failure;
 mod list;
 mod progress;
 mod request;
@@ -20,14 +21,16 @@ use super::provision::ProvisionState;
 pub use crate::machine::Flow;
 pub(crate) use catalog::{fake_failure, fake_findings, kind, name, uses_agent};
 pub use catalog::{is_for_children, name_of, named_children};
+pub use failure::abort;
+pub(crate) use failure::{
+    end_later, ended_by_request, failed, forget_ramdisk, is_to_end, leave_steps,
+};
 pub use list::{automated, deploy, needs_agent_again};
 pub(crate) use list::{unlisted, with_offers};
 pub use progress::{Progress, Resume, after_takeover};
 pub(crate) use progress::{is_manual, step_of};
-pub use request::{LESSEE, abort, check, wanted};
-pub(crate) use request::{
-    end_later, end_lease, ended_by_request, failed, forget_ramdisk, is_to_end, leave_steps,
-};
+pub(crate) use request::end_lease;
+pub use request::{LESSEE, check, wanted};
 pub use runbook::CleaningRunbooks;
 
 impl Flow {

@@ -5,8 +5,8 @@
 mod ask;
 mod end;
 mod fence;
+mod retry;
 mod send;
-mod trouble;
 
 use super::{Contact, Next, NodeView, Step, WorkKind, by, lost, of_intent};
 use crate::command::NodeChange;
@@ -24,11 +24,11 @@ use crate::pool::Priority;
 use crate::port::node::{NodeAnswer, NodeError};
 use ask::{POLL_FIRST, Poll};
 use fence::Fencing;
+use retry::Trouble;
 use send::Errand;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use trouble::Trouble;
 
 /// After something had no room or no log, how long to rest before the next try.
 pub(in crate::node) const RETRY_AFTER: Duration = Duration::from_secs(1);

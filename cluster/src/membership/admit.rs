@@ -1,0 +1,160 @@
+//! The leader lets a conductor join: it reserves an id for it, and takes it in. `join.rs` is the side of the conductor that asks.
+
+use super::{index, remove};
+use crate::codec::peer::NotDone;
+use crate::options::FOUNDING_ID_MAX;
+use crate::peer::incarnations::SILENCE;
+use crate::raft::core::Raft;
+use crate::raft::types::{Member, RaftId};
+use baton_model::ids::ConductorId;
+use baton_model::state::{ConductorStatus, StateView};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{ChangeMembers, Instant as _, ServerState};
+use std::collections::BTreeMap;
+
+/// Reserves an id that nobody ever had or will have. Nothing is kept of who it is for: a newcomer that dies before it
+/// has written the id down leaves nothing behind.
+pub(crate) async fn reserve(
+    raft: &Raft,
+    state: &StateView,
+    member: &Member,
+) -> Result<RaftId, NotDone> {
+    let me = leading(raft)?;
+    for (other, _) in rivals(raft, 0, member)? {
+        refuse_if_alive(raft, state, other, member)?;
+    }
+    // The index of an entry is never given twice, and founders lie below the first one. The entry says what is known.
+    let same = raft
+        .metrics()
+        .borrow_watched()
+        .membership_config
+        .get_node(&me)
+        .cloned();
+    let same: BTreeMap<_, _> = same.map(|member| (me, member)).into_iter().collect();
+    let at = index(
+        raft.change_membership(ChangeMembers::SetNodes(same), true)
+            .await,
+    )?;
+    Ok(at + FOUNDING_ID_MAX)
+}
+
+/// Takes a newcomer in as a learner, under the id that was reserved for it. Asked again, it changes nothing. A former
+/// member of the same host name makes room if its session is down: its disk was lost, or it was set up anew.
+pub(crate) async fn admit(
+    raft: &Raft,
+    state: &StateView,
+    id: RaftId,
+    member: &Member,
+) -> Result<RaftId, NotDone> {
+    leading(raft)?;
+    let (known, last) = {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let known = metrics.membership_config.get_node(&id).cloned();
+        (known, metrics.last_log_index.unwrap_or(0))
+    };
+    if known.as_ref() == Some(member) {
+        return Ok(id);
+    }
+    if known.is_some_and(|known| known.host != member.host) || id > last + FOUNDING_ID_MAX {
+        return Err(NotDone::Refused(format!(
+            "conductor id {id} was not reserved for {}",
+            member.host
+        )));
+    }
+    for (other, known) in rivals(raft, id, member)? {
+        refuse_if_alive(raft, state, other, member)?;
+        tracing::warn!(
+            conductor = other,
+            host = known.host,
+            newcomer = id,
+            "replacing a failed member by a new one with the same host name"
+        );
+        remove(raft, other).await?;
+    }
+    index(raft.add_learner(id, member.clone(), false).await)?;
+    tracing::info!(
+        conductor = id,
+        host = member.host,
+        "added a new member as a learner"
+    );
+    Ok(id)
+}
+
+fn leading(raft: &Raft) -> Result<RaftId, NotDone> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    if metrics.state == ServerState::Leader {
+        Ok(metrics.id)
+    } else {
+        Err(NotDone::NotLeader(metrics.current_leader))
+    }
+}
+
+/// Other members of the same host name. One with the same address and another name is in the way for good.
+fn rivals(raft: &Raft, id: RaftId, member: &Member) -> Result<Vec<(RaftId, Member)>, NotDone> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let others: Vec<(RaftId, Member)> = metrics
+        .membership_config
+        .membership()
+        .nodes()
+        .filter(|(other, _)| **other != id)
+        .map(|(other, known)| (*other, known.clone()))
+        .collect();
+    let in_the_way = others
+        .iter()
+        .find(|(_, known)| known.address == member.address && known.host != member.host);
+    if let Some((other, known)) = in_the_way {
+        return Err(NotDone::Refused(format!(
+            "address {} belongs to conductor {other} ({}); remove that one first if it is gone for good: \
+             `baton cluster remove {}`",
+            member.address, known.host, known.host
+        )));
+    }
+    Ok(others
+        .into_iter()
+        .filter(|(_, known)| known.host == member.host)
+        .collect())
+}
+
+/// Whether a member has a session or was heard a moment ago; only the leader can tell.
+fn is_alive(raft: &Raft, state: &StateView, id: RaftId) -> bool {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let heard = metrics
+        .heartbeat
+        .as_ref()
+        .and_then(|heard| heard.get(&id).copied().flatten());
+    let session = state
+        .read()
+        .conductor(ConductorId(id))
+        .is_some_and(|record| record.status != ConductorStatus::Down);
+    id == metrics.id || session || heard.is_some_and(|heard| heard.elapsed() < SILENCE)
+}
+
+fn refuse_if_alive(
+    raft: &Raft,
+    state: &StateView,
+    other: RaftId,
+    member: &Member,
+) -> Result<(), NotDone> {
+    if is_alive(raft, state, other) {
+        return Err(NotDone::Wait(format!(
+            "host name {} belongs to conductor {other}, which is alive; stop that process, or give this conductor a name \
+             of its own in `[DEFAULT] host`",
+            member.host
+        )));
+    }
+    Ok(())
+}
+
+pub(super) fn check_newcomer(raft: &Raft, id: RaftId, member: &Member) -> Result<(), NotDone> {
+    match rivals(raft, id, member)?.first() {
+        Some((other, known)) => Err(NotDone::Refused(format!(
+            "host name {} belongs to conductor {other}; remove that one first if it is gone for good",
+            known.host
+        ))),
+        None => Ok(()),
+    }
+}
