@@ -181,7 +181,7 @@ def on_a_trunk(cloud: Cloud) -> None:
     cloud.port(server)
     assert cloud.stack.switch_commands()[-1] == "add network 300 to trunk eth7"
     cloud.delete(server)
-    assert cloud.stack.switch_commands()[-1] == "remove network 300 from trunk eth7"
+    assert cloud.stack.switch_commands()[-1] == "delete port eth7"
 
 
 def logs_in(script: str) -> bool:

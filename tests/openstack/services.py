@@ -205,6 +205,7 @@ class Stack:
             domains = {"user_domain_id": "default", "project_domain_id": "default"}
             return {"auth_type": "password", "auth_url": self.keystone, **names, **domains}
 
+        system = {"system_scope": "all", "project_name": "", "project_domain_id": ""}
         keys: dict[str, dict[str, object]] = {
             kind: {"key_repository": self.dir / kind} for kind in ("fernet_tokens", "credential")
         }
@@ -242,7 +243,7 @@ class Stack:
                 "ml2": {"type_drivers": "flat,vlan", "tenant_network_types": "", "mechanism_drivers": "genericswitch"},
                 "ml2_type_vlan": {"network_vlan_ranges": "racks"},
                 "genericswitch:leaf": {"device_type": "netmiko_fake"},
-                "ironic": {**login("neutron"), "enable_notifications": "true"},
+                "ironic": {**login("admin"), **system, "enable_notifications": "true"},
                 "ml2_type_flat": {"flat_networks": "racks"},
                 "nova": login("neutron"),
                 "placement": login("neutron"),
