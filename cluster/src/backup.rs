@@ -281,7 +281,7 @@ impl Cluster {
         let found = blocking(move || Ok(read(from, &keys)?)).await?;
         let conductor = ConductorId(found.last_applied.index + FOUNDING_ID_MAX + 1);
         let newcomer = Newcomer {
-            cluster: Uuid::from_u64_pair(env.entropy.next_u64(), env.entropy.next_u64()),
+            cluster: crate::lineage::successor(found.of, env.entropy.next_u64()),
             conductor,
             founders: BTreeMap::new(),
         };

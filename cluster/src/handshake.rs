@@ -4,6 +4,7 @@
 use crate::answers::Answers;
 use crate::codec::peer::{Hello, Purpose, Refusal, Request, Response, Welcome};
 use crate::join::JoinClient;
+use crate::lineage::replaces;
 use crate::peer::incarnations::{Denied, Found, Handshake};
 use crate::peer::server::{Answer, Caller};
 use crate::raft::core::address_of;
@@ -59,6 +60,18 @@ impl Answers {
         if hello.cluster != self.local.cluster {
             let caller = (hello.cluster, hello.host.clone(), Instant::now());
             *self.intruder.lock().unwrap_or_else(PoisonError::into_inner) = Some(caller);
+            if replaces(self.local.cluster, hello.cluster) {
+                let reason = format!(
+                    "{host} is in cluster {}, which was restored from a backup of this one and manages its machines. Move the data \
+                     directory here away and join that cluster; if the restore was a mistake, stop baton on {host}",
+                    self.local.cluster,
+                    host = self.host
+                );
+                return Some(Denied {
+                    reason,
+                    refusal: Refusal::Replaced(self.local.cluster),
+                });
+            }
             return never(format!(
                 "this is cluster {}, the caller belongs to {}",
                 self.local.cluster, hello.cluster
@@ -79,6 +92,11 @@ impl Answers {
         if let Err(reason) = self.check_member(hello) {
             return never(reason);
         }
+        // It has joined this cluster since.
+        self.intruder
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take_if(|(_, host, _)| *host == hello.host);
         match self.lives.greet(hello.from, hello.process) {
             Handshake::Heard => None,
             Handshake::Refused(denied) => {
@@ -132,7 +150,8 @@ impl Answer for Answers {
                 },
                 Some(Denied { reason, refusal }) => Welcome::Refused {
                     reason,
-                    refusal: if self.can_tell(hello.from) {
+                    refusal: if matches!(refusal, Refusal::Replaced(_)) || self.can_tell(hello.from)
+                    {
                         refusal
                     } else {
                         Refusal::Now

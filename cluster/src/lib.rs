@@ -18,6 +18,7 @@ mod join;
 pub mod keys;
 pub mod kv;
 mod lease;
+mod lineage;
 mod membership;
 mod operate;
 pub mod options;

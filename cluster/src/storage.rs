@@ -421,6 +421,11 @@ impl Retirement {
         }
     }
 
+    /// Ends this process only. Its data stays usable, since an operator may decide that it was the right one.
+    pub(crate) fn stop(&self, reason: String) {
+        self.fatal.expel(reason);
+    }
+
     /// Writes it down before anybody hears of it: the process may end at any moment from then on. `for_good` says that
     /// another start does not help.
     pub(crate) fn retire(&self, retired: Retired, reason: String, for_good: bool) {

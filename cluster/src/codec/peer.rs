@@ -110,6 +110,9 @@ pub enum Refusal {
     Twin,
     /// End: its data is older than what the conductor has told its peers. The next start has it rebuilt.
     Outdated,
+    /// End, and keep the data: the one who answers is in this cluster, which was restored from a backup of the caller's. Any member says so.
+    #[serde(serialize_with = "baton_model::level::Since::<2>::variant")]
+    Replaced(Uuid),
 }
 
 /// Log entries from a leader.

@@ -297,11 +297,13 @@ impl Link {
                 Ok((stream, process.life))
             }
             Welcome::Refused { reason, refusal } => {
-                if let (Some(retirement), true) =
-                    (&self.0.dialer.retirement, refusal != Refusal::Now)
-                {
-                    let final_ = refusal == Refusal::Twin;
-                    retirement.retire(Retired::Outdated, reason.clone(), final_);
+                match (&self.0.dialer.retirement, refusal) {
+                    (None, _) | (_, Refusal::Now) => {}
+                    (Some(retirement), Refusal::Replaced(_)) => retirement.stop(reason.clone()),
+                    (Some(retirement), Refusal::Twin | Refusal::Outdated) => {
+                        let final_ = refusal == Refusal::Twin;
+                        retirement.retire(Retired::Outdated, reason.clone(), final_);
+                    }
                 }
                 Err(self.unreachable(format!("refused: {reason}")))
             }

@@ -99,6 +99,43 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn conductors_of_a_cluster_that_was_replaced_stop_and_keep_their_data() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut old = Founders::start(3, directories(dir.path()), Compaction::default()).await;
+    old.get(1).propose(node(1)).await.unwrap();
+    let backup = std::io::Cursor::new(backup_of(old.get(3)).await);
+    old.stop(3).await;
+    let (data, address) = (
+        dir.path().join("restored"),
+        old.addresses[&ConductorId(3)].clone(),
+    );
+    Cluster::restore(target(&data, &address), env(8), backup)
+        .await
+        .unwrap();
+    let leader = old.leader().await;
+    let new = start(target(&data, &address), 80).await.unwrap();
+    for id in [leader, 3 - leader] {
+        let fatal = tokio::time::timeout(DEADLINE, old.get(id).failed())
+            .await
+            .unwrap();
+        assert!(
+            fatal.expelled && fatal.what.contains("restored from a backup"),
+            "{fatal}"
+        );
+        old.stop(id).await;
+    }
+    new.propose(node(2)).await.unwrap();
+    // The restore was a mistake.
+    new.shutdown().await;
+    for id in [1, 2] {
+        old.restart(id).await.unwrap();
+    }
+    old.leader().await;
+    old.get(1).propose(node(3)).await.unwrap();
+    old.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_was_cut_or_changed_is_refused_and_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = single(Storage::Directory(dir.path().join("data")))
