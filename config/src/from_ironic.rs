@@ -52,16 +52,17 @@ fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
     let mut sections: Vec<(String, Vec<Row>)> = Vec::new();
     let (mut taken, mut left) = (0, 0);
     for line in files.options() {
-        let row = row(&mut config, &files, line);
+        let present = Renamed::default().present(&line.section, &line.key);
+        let (section, key) = present.unwrap_or((&line.section, &line.key));
+        let row = row(&mut config, &files, line, section, key);
         if row.assignment.is_some() {
             taken += 1;
         } else {
             left += 1;
         }
-        let section = present_section(line);
         match sections.iter_mut().find(|(name, _)| *name == section) {
             Some((_, rows)) => rows.push(row),
-            None => sections.push((section, vec![row])),
+            None => sections.push((section.to_owned(), vec![row])),
         }
     }
     let names = files.names().join(", ");
@@ -85,20 +86,11 @@ fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
     Ok(FromIronic { toml, taken, left })
 }
 
-fn present_section(line: &Line) -> String {
-    let present = Renamed::default().present(&line.section, &line.key);
-    present.map_or_else(|| line.section.clone(), |(section, _)| section.to_owned())
-}
-
-fn row(config: &mut Config, files: &Files, line: &Line) -> Row {
-    let (section, key) = (&*line.section, &*line.key);
+fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str) -> Row {
     let left = |why: &str| Row {
         assignment: None,
-        note: Some(format!("{key}: {why}")),
+        note: Some(format!("{}: {why}", line.key)),
     };
-    let (section, key) = Renamed::default()
-        .present(section, key)
-        .unwrap_or((section, key));
     let mut specs = config.specs();
     let spec = specs.find(|spec| (spec.section, spec.key) == (section, key) && !spec.is_ours());
     let Some(spec) = spec else {
@@ -114,6 +106,17 @@ fn row(config: &mut Config, files: &Files, line: &Line) -> Row {
         }
     };
     let (raw, mut notes) = general(spec, spec.read_text(&text));
+    match (section, key) {
+        ("api", "public_endpoint") | ("deploy", "http_url") => {
+            return left(
+                "leads to Ironic; set the address of baton, if it is not the one that it listens on",
+            );
+        }
+        ("DEFAULT", "host") | ("api", "host_ip") => {
+            notes.push("check it for each conductor".to_owned())
+        }
+        _ => {}
+    }
     if raw == Raw::Unset {
         notes.push("nothing is left of it".to_owned());
         return left(&notes.join("; "));

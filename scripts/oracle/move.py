@@ -11,6 +11,14 @@ from both import ask, baton, config, ironic, node, run
 INSTANCE = "00000000-0000-4000-8000-00000000000c"
 
 
+def switch(base: str, name: str, state: str) -> None:
+    ask(base, "PUT", f"/v1/nodes/{name}/states/power", {"target": state})
+    end = time.monotonic() + 60
+    while (now := node(base, name))["power_state"] != state or now["reservation"]:
+        assert time.monotonic() < end, now
+        time.sleep(0.1)
+
+
 def bring(name: str, verb: str, state: str) -> None:
     ask(ironic, "PUT", f"/v1/nodes/{name}/states/provision", {"target": verb})
     for _ in range(300):
@@ -42,6 +50,8 @@ ask(ironic, "POST", "/v1/deploy_templates", {"name": "CUSTOM_T", "steps": steps}
 steps = [{"interface": "deploy", "step": "erase_devices", "args": {}, "order": 1}]
 ask(ironic, "POST", "/v1/runbooks", {"name": "CUSTOM_R", "steps": steps})
 
+switch(ironic, "used", "power off")
+
 told = run(fails=True)
 assert "hidden: cannot be moved: Ironic does not tell its passwords" in told and "nothing was done" in told
 assert node(baton, "used") is None and not node(ironic, "used")["maintenance"]
@@ -68,6 +78,7 @@ secrets = pathlib.Path(config + ".secrets")
 secrets.write_text(node(ironic, "hidden")["uuid"] + '\t{"password": "real"}\n')
 run("--move", "--driver-info", str(secrets), "hidden")
 
+switch(baton, "used", "power on")
 # What has changed since stays where it is.
 ask(baton, "PATCH", "/v1/nodes/ready", [{"op": "add", "path": "/instance_uuid", "value": INSTANCE[:-1] + "d"}])
 assert "ready: stays with baton" in run("--undo", fails=True)
@@ -75,4 +86,5 @@ ask(baton, "PATCH", "/v1/nodes/ready", [{"op": "remove", "path": "/instance_uuid
 run("--undo")
 for name in states:
     assert node(baton, name) is None and node(ironic, name)["maintenance"] == (name == "idle")
+assert node(ironic, "used")["power_state"] == "power on", "Ironic would switch it off again"
 print("moved and given back")

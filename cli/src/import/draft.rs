@@ -99,6 +99,22 @@ impl Draft {
     }
 }
 
+/// Whether the machine would still boot with the volume targets that Ironic has `told`.
+pub(super) fn check_volumes(node: &Value, told: &Value) -> Result<(), &'static str> {
+    let is_hidden = |target: &Value| {
+        let properties = &target["properties"];
+        properties["auth_password"] == MASK || properties["redacted_contents"].is_string()
+    };
+    if node["instance_info"]["image_source"].is_null()
+        && list(&told["targets"]).iter().any(is_hidden)
+    {
+        return Err(
+            "it boots from a volume whose password Ironic does not tell; undeploy it first",
+        );
+    }
+    Ok(())
+}
+
 /// The hardware type of baton for the machines of this one. `info` gets the keys that it reads.
 fn general_driver(named: &str, info: &mut Map<String, Value>) -> Result<&'static str, String> {
     let general = general_type(named);
@@ -199,6 +215,13 @@ mod tests {
             draft.compose(&node, &json!({"enabled_network_interfaces": [enabled]}));
             assert_eq!(draft.notes.concat().contains("VLANs"), is_lost);
         }
+    }
+
+    #[test]
+    fn a_machine_stays_that_could_not_log_in_to_its_boot_volume() {
+        let told = json!({"targets": [{"properties": {"auth_password": MASK}}]});
+        assert!(check_volumes(&json!({}), &told).is_err());
+        assert!(check_volumes(&json!({"instance_info": {"image_source": "a"}}), &told).is_ok());
     }
 
     #[test]

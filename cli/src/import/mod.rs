@@ -231,6 +231,10 @@ impl Move<'_> {
         {
             return Err(ClientError::new("baton has another node of this name"));
         }
+        if ["cinder", "external"].contains(&text("storage_interface")) {
+            let path = format!("/v1/volume/targets?node={}&detail=true", text("uuid"));
+            draft::check_volumes(node, &self.ironic.get(&path).await?).map_err(ClientError::new)?;
+        }
         let path = format!("/v1/drivers/{}", draft.driver());
         let known = self.baton.get(&path).await?;
         draft.compose(node, &known);
@@ -250,6 +254,13 @@ impl Move<'_> {
                 draft.notes.extend(fetch(key, url).await.err());
             }
         }
+        // Only one conductor has tried it.
+        let file = info["redfish_verify_ca"]
+            .as_str()
+            .filter(|text| text.starts_with('/'));
+        draft
+            .notes
+            .extend(file.map(|file| format!("{file} must be on each conductor")));
         Ok(draft)
     }
 
@@ -455,10 +466,35 @@ impl Move<'_> {
         let mut was = None;
         // Ironic must not take a machine for free on which baton has deployed something.
         if self.baton.has("nodes", uuid).await? {
+            let here = self.unchanged(node).await?;
+            self.tell_power(uuid, &here, node).await?;
             // Somebody may have his hands in it.
-            was = maintenance(&self.unchanged(node).await?);
+            was = maintenance(&here);
         }
         self.back(uuid, was).await
+    }
+
+    /// Ironic's power sync would switch a machine back to what it has recorded. Asked for the state that the machine has, Ironic
+    /// records it and sends no command.
+    async fn tell_power(&self, uuid: &str, here: &Value, there: &Value) -> Result<(), ClientError> {
+        let (state, recorded) = (&here["power_state"], &there["power_state"]);
+        if state == recorded || state.is_null() || recorded.is_null() {
+            return Ok(());
+        }
+        // In maintenance nobody reads the machine, so the request might switch it.
+        if here["maintenance"] == false {
+            let (path, body) = (
+                format!("/v1/nodes/{uuid}/states/power"),
+                json!({"target": state}),
+            );
+            self.ironic.ask(Method::PUT, &path, Some(body)).await?;
+            if self.ironic.until_it_rests(uuid).await?["power_state"] == *state {
+                return Ok(());
+            }
+        }
+        Err(ClientError::new(format!(
+            "its power state is {state}, and Ironic would switch it back to {recorded}; ask Ironic for {state} first"
+        )))
     }
 
     async fn create(&self, node: &Value, draft: Map<String, Value>) -> Result<(), ClientError> {

@@ -142,3 +142,14 @@ proptest! {
         prop_assert_eq!(read, Some(password));
     }
 }
+
+#[test]
+fn addresses_of_ironic_are_not_taken_for_those_of_baton() {
+    let made = convert_text(
+        "[api]\npublic_endpoint = http://old:6385\n[deploy]\nhttp_url = http://old:8080\n",
+    );
+    assert_eq!(
+        (made.taken, made.toml.matches("leads to Ironic").count()),
+        (0, 2)
+    );
+}
