@@ -1,8 +1,9 @@
-"""Callers with tokens of a real Keystone, through openstacksdk.
+"""Callers with tokens of a real Keystone, through openstacksdk and the page.
 
-Prints the address of Keystone, and reads that of a conductor that asks it about tokens, with a cache time of 3 seconds.
+Prints the address of Keystone, and reads those of a conductor that asks it about tokens, with a cache time of 3 s.
 """
 
+import shutil
 import subprocess
 import sys
 import time
@@ -12,6 +13,7 @@ from typing import Any
 import openstack
 import requests
 from openstack import exceptions
+from playwright.sync_api import sync_playwright
 
 work, run_keystone = sys.argv[1:3]
 command = [sys.executable, run_keystone, work, "http://127.0.0.1:1"]
@@ -19,7 +21,7 @@ process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
 assert process.stdout
 keystone = next(line for line in process.stdout if line.startswith("READY")).split()[1]
 print(keystone, flush=True)
-api = sys.stdin.readline().strip()
+api, dashboard = sys.stdin.readline().split()
 
 
 def connect(user: str, **scope: str) -> Any:
@@ -52,6 +54,18 @@ operator = connect("admin", system_scope="all").baremetal
 for name, fields in {"a": {"owner": ours.id}, "b": {"owner": theirs.id}, "c": {"lessee": ours.id}}.items():
     operator.create_node(name=name, driver="fake-hardware", driver_info={"place": "x"}, **fields)
 assert [node.name for node in operator.nodes()] == ["a", "b", "c"]
+
+with sync_playwright() as playwright:
+    quiet = ["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--no-first-run"]
+    page = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=quiet).new_page()
+    page.goto(f"{dashboard}/#/node/a")
+    for typed, shown in (("mistyped", "The token was refused"), (operator.get_token(), ours.id)):
+        page.fill("#token", typed)
+        assert page.get_by_text("Owner", exact=True).count() == 0
+        page.get_by_role("button", name="Sign in").click()
+        page.get_by_text(shown).wait_for()
+    page.get_by_role("button", name="Sign out").click()
+    page.wait_for_selector("#token")
 
 # An administrator of a project is none of the system: he makes nodes of his project, and only those.
 refuses(exceptions.ForbiddenException, admin.baremetal.create_node, driver="fake-hardware", owner=ours.id)

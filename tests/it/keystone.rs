@@ -48,7 +48,12 @@ fn callers_may_do_what_their_roles_and_projects_grant() {
     });
 
     let mut input = callers.stdin.take().unwrap();
-    writeln!(input, "http://127.0.0.1:{port}").unwrap();
+    writeln!(
+        input,
+        "http://127.0.0.1:{port} http://127.0.0.1:{}",
+        port + 1
+    )
+    .unwrap();
     let ended = callers.wait().unwrap();
     baton.kill().unwrap();
     baton.wait().unwrap();

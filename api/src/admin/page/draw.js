@@ -74,6 +74,12 @@ $('signin').addEventListener('submit', (event) => {
   sessionStorage.setItem(TOKEN, $('token').value.trim());
   $('token').value = '';
   $('signin').hidden = true;
+  $('signout').hidden = false;
+});
+$('signout').hidden = !sessionStorage.getItem(TOKEN);
+$('signout').addEventListener('click', () => {
+  sessionStorage.removeItem(TOKEN);
+  location.reload();
 });
 
 /** Asks a conductor; an error has the words that it gave. */
@@ -93,7 +99,10 @@ export const ask = async (path, method = 'GET', body) => {
   let told = null;
   try { told = text ? JSON.parse(text) : null; } catch { told = null; }
   if (reply.ok) return told;
-  if (reply.status === 401 && reply.headers.get('www-authenticate')?.startsWith('Keystone')) $('signin').hidden = false;
+  if (reply.status === 401 && reply.headers.get('www-authenticate')?.startsWith('Keystone') && token === sessionStorage.getItem(TOKEN)) {
+    $('signin').hidden = false;
+    $('refused').hidden = !token;
+  }
   let fault = told?.error_message;
   try { if (typeof fault === 'string') fault = JSON.parse(fault); } catch { /* it is plain text */ }
   const error = new Error(told?.error?.message ?? told?.error ?? fault?.faultstring ?? `${path}: HTTP ${reply.status}`);

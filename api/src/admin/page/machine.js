@@ -134,7 +134,7 @@ export const machine = ({ root, rest: name }) => {
         node.driver && fact('Hardware', [node.driver, node.resource_class].filter(Boolean).join(', ')),
         bmc && fact('BMC address', el('span', { class: 'mono' }, bmc)),
         macs && fact('Ports', el('span', { class: 'mono' }, macs)),
-        node.owner && fact('Owner', el('span', { class: 'mono' }, node.owner)),
+        record?.owner && fact('Owner', el('span', { class: 'mono' }, node.owner)),
       ].flat().filter(Boolean));
       drawButtons([state, node.maintenance, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
         act('Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
