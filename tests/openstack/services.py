@@ -268,7 +268,7 @@ class Stack:
                 "keystone_authtoken": login("cinder"),
             },
         )
-        users = ("service_user", "placement", "neutron", "cinder", "ironic", "keystone_authtoken")
+        users = ("placement", "neutron", "cinder", "ironic", "keystone_authtoken")
         self.write(
             "nova.conf",
             {
@@ -288,6 +288,7 @@ class Stack:
                 "conductor": {"workers": 1},
                 "scheduler": {"workers": 1, "discover_hosts_in_cells_interval": 5},
                 "oslo_concurrency": {"lock_path": self.dir / "locks"},
+                "service_user": {**login("nova"), "send_service_user_token": "true"},
                 "vnc": {"enabled": "false"},
                 "glance": {"region_name": "one"},
                 **{user: login("nova") for user in users},
