@@ -35,7 +35,7 @@ pub(crate) struct Cli {
 enum Command {
     /// Run one conductor until SIGTERM or Ctrl-C.
     Run {
-        /// The configuration file. Default: none, only defaults and BATON__… variables.
+        /// The configuration file. Default: `/etc/baton/baton.toml`, if you may read it.
         #[arg(long, short, value_name = "FILE")]
         config: Option<PathBuf>,
     },
@@ -61,7 +61,7 @@ enum Command {
     Config(ConfigCommand),
     /// Say which rule allows a user to do something, or not. Without an action, list all actions.
     Policy {
-        /// The configuration file, which names the policy file. Default: the built-in rules.
+        /// The configuration file, which names the policy file. Default: `/etc/baton/baton.toml`, if you may read it.
         #[arg(long, short, value_name = "FILE")]
         config: Option<PathBuf>,
         /// The action, such as `baremetal:node:set_power_state`.
@@ -111,7 +111,7 @@ enum ConfigCommand {
     },
     /// Print the effective configuration, and where each value came from.
     Show {
-        /// The configuration file. Default: none, only defaults and BATON__… variables.
+        /// The configuration file. Default: `/etc/baton/baton.toml`, if you may read it.
         file: Option<PathBuf>,
     },
     /// Print a sample file with every option.
@@ -163,7 +163,7 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
 
 fn dispatch(command: Command) -> anyhow::Result<()> {
     match command {
-        Command::Run { config } => return run::run(config),
+        Command::Run { config } => return run::run(Config::file(config.as_deref())),
         Command::Dev(args) => return block_on(simulators::dev(args)),
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {
@@ -186,7 +186,7 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
             }
         }
         Command::Config(ConfigCommand::Show { file }) => {
-            let config = Config::load(file.as_deref(), &Environment::of_process())?;
+            let config = Config::load(Config::file(file.as_deref()), &Environment::of_process())?;
             output::print(&config.show());
         }
         Command::Config(ConfigCommand::Sample) => output::print(&document::sample()),
@@ -213,7 +213,7 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
             owner,
             lessee,
         } => {
-            let config = Config::load(config.as_deref(), &Environment::of_process())?;
+            let config = Config::load(Config::file(config.as_deref()), &Environment::of_process())?;
             let policy = Policy::load(&config)?;
             let Some(action) = action else {
                 let actions: Vec<_> = policy.actions().collect();

@@ -13,6 +13,7 @@ use baton_config::{Config, Environment};
 use clap::{Args, Subcommand};
 use std::fs::File;
 use std::io::BufReader;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -69,7 +70,7 @@ pub(crate) enum ClusterCommand {
 /// Which configuration.
 #[derive(Debug, Args)]
 pub(crate) struct ConfigArgs {
-    /// The configuration file. Default: none, only defaults and BATON__… variables.
+    /// The configuration file. Default: `/etc/baton/baton.toml`, if you may read it.
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
 }
@@ -83,10 +84,19 @@ impl ConfigArgs {
     }
 
     fn load(&self) -> anyhow::Result<Config> {
-        Ok(Config::load(
-            self.config.as_deref(),
+        let config = Config::load(
+            Config::file(self.config.as_deref()),
             &Environment::of_process(),
-        )?)
+        )?;
+        let data = &config.cluster.data_dir;
+        let owner = std::fs::metadata(data).map_or(0, |found| found.uid());
+        if owner != 0 && rustix::process::geteuid().is_root() {
+            let data = data.display();
+            output::warn(&format!(
+                "the user of baton cannot read what root writes; run `chown -R {owner} {data}` before you start it"
+            ));
+        }
+        Ok(config)
     }
 }
 

@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use baton_config::tls::scheme;
 use baton_config::{Config, Environment, diff_live};
 use sd_notify::NotifyState;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -17,13 +17,13 @@ use tokio::signal::unix::{SignalKind, signal};
 const UNWATCHED: Duration = Duration::from_secs(24 * 3600);
 
 /// Runs one conductor until SIGTERM or Ctrl-C.
-pub(crate) fn run(file: Option<PathBuf>) -> anyhow::Result<()> {
-    let config = Config::load(file.as_deref(), &Environment::of_process())?;
+pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
+    let config = Config::load(file, &Environment::of_process())?;
     let log = logging::start(&config)?;
     warn(&config);
     let runtimes = Runtimes::start()?;
     let system = actix_rt::System::new();
-    let outcome = system.block_on(serve(config, file.as_deref(), log, &runtimes));
+    let outcome = system.block_on(serve(config, file, log, &runtimes));
     // What is still running has been told to stop; nothing that matters waits.
     runtimes.shut_down();
     outcome

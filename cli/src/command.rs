@@ -10,7 +10,6 @@ use clap::{Args, Subcommand};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use futures_util::future::LocalBoxFuture;
 use std::ffi::OsStr;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -79,11 +78,7 @@ fn names(current: &OsStr) -> Vec<CompletionCandidate> {
 
 /// The configuration that a command names, or that of this computer's conductor.
 fn load(file: Option<&Path>) -> Result<Config, ClientError> {
-    /// Where the packages put it.
-    const USUAL: &str = "/etc/baton/baton.toml";
-    let usual = Path::new(USUAL);
-    let file = file.or_else(|| File::open(usual).is_ok().then_some(usual));
-    Config::load(file, &Environment::of_process())
+    Config::load(Config::file(file), &Environment::of_process())
         .map_err(ClientError::because("no valid configuration".to_owned()))
 }
 
@@ -337,6 +332,17 @@ impl FleetCommand {
                     yes,
                 } => {
                     let secrets = driver_info.as_deref().map(secrets).transpose()?;
+                    let conductor = load(admin.config.as_deref())?.conductor;
+                    for (key, url) in [
+                        ("deploy_kernel", conductor.deploy_kernel),
+                        ("deploy_ramdisk", conductor.deploy_ramdisk),
+                    ] {
+                        if let Some(url) = url.filter(|_| !undo)
+                            && let Err(missing) = crate::doctor::fetch(key, &url).await
+                        {
+                            warn(&format!("[conductor] {missing}"));
+                        }
+                    }
                     let both = Move {
                         ironic: Operator::of_ironic(&ironic)?,
                         baton: admin.operator()?,

@@ -24,6 +24,13 @@ struct Loading {
 }
 
 impl Config {
+    /// The file that a command names; else the one of this computer's conductor, if the user may read it.
+    #[must_use]
+    pub fn file(named: Option<&Path>) -> Option<&Path> {
+        let usual = Path::new("/etc/baton/baton.toml");
+        named.or_else(|| std::fs::File::open(usual).is_ok().then_some(usual))
+    }
+
     /// The configuration of this file (none: only defaults) under these variables.
     ///
     /// # Errors

@@ -74,3 +74,21 @@ fn a_file_is_checked_and_shown() {
     assert_eq!(code, Some(78));
     assert!(told.contains("did you mean `username`?"), "{told}");
 }
+
+#[test]
+fn each_command_finds_the_configuration_of_its_computer() {
+    for command in ["run", "cluster init", "config show", "policy", "status"] {
+        let line = format!(
+            "mount -t tmpfs etc /etc && mkdir /etc/baton && echo '[mistyped]\na = 1' >/etc/baton/baton.toml && exec timeout 20 {BATON} {command}"
+        );
+        let ended = Command::new("unshare")
+            .args(["--mount", "--net", "sh", "-c", &line])
+            .output()
+            .expect("unshare");
+        let said = String::from_utf8_lossy(&ended.stderr);
+        if said.starts_with("unshare:") {
+            return crate::support::without_rights(&said);
+        }
+        assert!(said.contains("/etc/baton/baton.toml"), "{command}: {said}");
+    }
+}
