@@ -17,7 +17,11 @@ nav:
       - configuration.md
       - authentication.md
       - deployment.md
+      - networks.md
       - switches.md
+      - volumes.md
+      - images.md
+      - object-stores.md
       - vendors.md
   - Operate:
       - admin-api.md

@@ -21,7 +21,7 @@ use baton_compute::{
 use baton_config::Config;
 use baton_config::sections::Login;
 use baton_deploy::conductor::{Deployments, Services};
-use baton_deploy::config_drive::DriveCheck;
+use baton_deploy::drive_keeper::DriveKeeper;
 use baton_model::env::Env;
 use baton_model::port::compute::Compute;
 use baton_model::port::service::Service;
@@ -45,6 +45,8 @@ impl Process {
         // What is wrong with the configuration shows before anything is touched.
         let compute = compute_client(config, &env)?;
         let services = services(config)?;
+        let drives = DriveKeeper::new(config, env.clock.clone(), services.swift.clone());
+        let drives = drives.map_err(anyhow::Error::msg)?;
         let certificates = Certificates::load(config)
             .context("a listener cannot speak TLS (cert_file and key_file of [api] or [admin])")?;
         let policy = Policy::load(config)?;
@@ -114,7 +116,7 @@ impl Process {
             notifier: conductor.notifier(),
             power: conductor.power(),
             machines: bmc,
-            drives: Arc::new(DriveCheck),
+            drives: Arc::new(drives),
             policy,
         };
         let (config, metrics) = (config.clone(), notifications.metrics());
@@ -209,6 +211,7 @@ fn services(config: &Config) -> anyhow::Result<Services> {
     let cinder = config.volume_login().map(plain).transpose()?;
     Ok(Services {
         glance: config.image_login().map(with_tls).transpose()?,
+        swift: config.swift_login().map(with_tls).transpose()?,
         neutron: neutron.map(|login| Arc::new(NeutronClient::new(login)) as _),
         cinder: cinder.map(|login| Arc::new(CinderClient::new(login)) as _),
     })

@@ -72,6 +72,12 @@ sections! {
     nova: NovaSection;
     /// `[glance]`
     glance: GlanceSection;
+    /// `[oci]`
+    oci: OciSection;
+    /// `[swift]`
+    swift: SwiftSection;
+    /// `[s3]`
+    s3: S3Section;
     /// `[neutron]`
     neutron: NeutronSection;
     /// `[cinder]`

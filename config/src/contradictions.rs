@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::option::kinds::AMQP_NAME_MAX;
 use crate::problem::{Place, Problem};
-use crate::sections::AuthStrategy;
+use crate::sections::{AuthStrategy, LogsBackend};
 use std::collections::BTreeSet;
 
 type Key = (&'static str, &'static str);
@@ -100,6 +100,40 @@ const RULES: &[Contradiction] = &[
             let mut names = topics.chain([&config.default.control_exchange]);
             names.any(|name| !(1..=max).contains(&name.len())).then(|| {
                 format!("the names in `DEFAULT.control_exchange` and `versioned_notifications_topics` must have 1 to {max} bytes")
+            })
+        },
+    },
+    Contradiction {
+        keys: &[
+            ("agent", "deploy_logs_storage_backend"),
+            ("deploy", "configdrive_use_object_store"),
+        ],
+        find: |config| {
+            (config.uses_swift() && config.swift_login().is_none()).then(|| {
+                "`agent.deploy_logs_storage_backend` or `deploy.configdrive_use_object_store` needs Swift, and baton has no login \
+                 there: set `[swift]`, or use `[s3]`"
+                    .to_owned()
+            })
+        },
+    },
+    Contradiction {
+        keys: &[
+            ("agent", "deploy_logs_storage_backend"),
+            ("s3", "access_key_id"),
+            ("s3", "secret_access_key"),
+            ("s3", "bucket_url"),
+        ],
+        find: |config| {
+            let s3 = &config.s3;
+            let set = [
+                s3.bucket_url.is_some(),
+                s3.access_key_id.is_some(),
+                s3.secret_access_key.is_some(),
+            ];
+            let is_wanted = set[0] || config.agent.deploy_logs_storage_backend == LogsBackend::S3;
+            (is_wanted && set.contains(&false)).then(|| {
+                "an S3 store needs `s3.bucket_url`, `access_key_id` and `secret_access_key`"
+                    .to_owned()
             })
         },
     },

@@ -4,7 +4,9 @@
 
 use crate::config::Config;
 use crate::option::raw::Raw;
-use crate::sections::{CinderSection, CleaningStepSource, GlanceSection, Login, NeutronSection};
+use crate::sections::{
+    CinderSection, CleaningStepSource, GlanceSection, Login, LogsBackend, NeutronSection, SwiftSection,
+};
 use baton_model::hardware::{Enabled, Provided, Slot};
 use baton_model::node::core::{BootTries, Knobs, Limits, RandomDelay, WaitLimits};
 use baton_model::node::steps::CleaningRunbooks;
@@ -123,6 +125,18 @@ impl Config {
     #[must_use]
     pub fn image_login(&self) -> Option<Login> {
         self.login_or_novas(self.glance.login(), &GlanceSection::default().login())
+    }
+
+    /// The login for Swift, found like that for images; `None` if nothing is kept there.
+    #[must_use]
+    pub fn swift_login(&self) -> Option<Login> {
+        let login = self.login_or_novas(self.swift.login(), &SwiftSection::default().login());
+        login.filter(|_| self.uses_swift())
+    }
+
+    pub(crate) fn uses_swift(&self) -> bool {
+        self.agent.deploy_logs_storage_backend == LogsBackend::Swift
+            || self.deploy.configdrive_use_object_store && self.s3.bucket_url.is_none()
     }
 
     /// The login for the network service, found like that for images; `None` if nobody connects machines.

@@ -10,8 +10,10 @@ mod volumes;
 
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};
 use crate::boot::{BootFile, Boots, LoaderPaths, Loaders};
-use crate::image::{Glance, Image, ImageRules, ImageWish, Images};
+use crate::drive_keeper;
+use crate::image::{Glance, Image, ImageRules, ImageWish, Images, Registries};
 use crate::logs::Logs;
+use crate::objects::Trusted;
 use crate::serve::{Fetch, Files, Item, Served};
 use crate::store::{Store, StoreOptions};
 use crate::switch::{Machine, Switches};
@@ -26,14 +28,13 @@ use baton_model::port::BoxFuture;
 use baton_model::port::agent::Agents;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
-use baton_model::port::service::{Service, Tenant};
+use baton_model::port::service::Tenant;
 use baton_model::port::volume::Volumes;
 use baton_model::secret::Secret;
 use baton_model::state::StateView;
 use hyper::{Request, Response};
 use networks::Neutron;
 use records::{Options, Records};
-use rustls::ClientConfig;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -54,8 +55,10 @@ pub struct Deployments(Arc<Inner>);
 
 /// The services of OpenStack that baton has a login at.
 pub struct Services {
-    /// The image service, and how to trust it.
-    pub glance: Option<(Arc<dyn Service>, ClientConfig)>,
+    /// For images.
+    pub glance: Option<Trusted>,
+    /// For the logs of agents.
+    pub swift: Option<Trusted>,
     /// The network service.
     pub neutron: Option<Arc<dyn Networks>>,
     /// The block storage service.
@@ -67,6 +70,8 @@ struct Inner {
     client: AgentClient,
     images: Images,
     files: Files,
+    /// Fetches config drives.
+    drives: Web,
     logs: Logs,
     neutron: Option<Neutron>,
     switches: Switches,
@@ -126,6 +131,8 @@ impl Deployments {
             ..WebOptions::default()
         };
         let web = Web::new(options.clone());
+        let drives = drive_keeper::client(config, options.clone())?;
+        let registries = Registries::new(&config.oci, options.clone())?;
         let glance = services.glance.map(|(service, tls)| {
             let reach = Reach {
                 // It is the operator who names it.
@@ -142,12 +149,18 @@ impl Deployments {
                 },
             )
         });
-        let images = Images::new(web.clone(), glance, Arc::clone(&store), rules.clone());
+        let images = Images::new(
+            web.clone(),
+            glance,
+            registries,
+            Arc::clone(&store),
+            rules.clone(),
+        );
         let loaders = Loaders::read(&LoaderPaths {
             isolinux: None,
             bootloader: config.conductor.bootloader.clone(),
         })?;
-        let boots = Boots::new(web.clone(), images.clone(), store, loaders, allowed);
+        let boots = Boots::new(web, images.clone(), store, loaders, allowed);
         let file = |key: &str, value: &Option<String>| {
             let file = value.as_deref().map(BootFile::parse).transpose();
             file.map_err(|reason| format!("[conductor]{key}: {reason}"))
@@ -166,7 +179,13 @@ impl Deployments {
             },
         });
         let watch = reporter(nodes, runtime.clone());
-        let files = Files::new(web, boots, images.clone(), records.clone(), Arc::new(watch));
+        let files = Files::new(
+            drives.clone(),
+            boots,
+            images.clone(),
+            records.clone(),
+            Arc::new(watch),
+        );
         let client = AgentClient::new(AgentOptions {
             command_timeout: config.agent.command_timeout,
             attempts_max: config.agent.max_command_attempts,
@@ -176,13 +195,9 @@ impl Deployments {
             client,
             images,
             files,
-            logs: Logs::new(
-                config.agent.deploy_logs_local_path.clone(),
-                env.clock.clone(),
-            ),
-            neutron: services
-                .neutron
-                .map(|service| Neutron::new(service, config)),
+            drives,
+            logs: Logs::new(config, env.clock.clone(), services.swift)?,
+            neutron: services.neutron.map(|service| Neutron::new(service, config)),
             switches: Switches::open(&config.ironic_networking)?,
             runtime,
         }))))
@@ -247,7 +262,9 @@ impl Inner {
         match call {
             AgentCall::PrepareImage => {
                 self.image(node).await?;
-                self.records.attempt(node).map_err(never)?;
+                let drive = self.records.attempt(node).map_err(never)?.config_drive;
+                let stored = drive_keeper::check_stored(&self.drives, node.id, drive);
+                stored.await.map_err(never)?;
                 Ok(Answer::Done)
             }
             AgentCall::ReadInventory => {
@@ -324,19 +341,12 @@ impl Inner {
     }
 
     async fn image(&self, node: &NodeRecord) -> Result<Image, AgentFailure> {
-        let wish = self.wish(node)?;
-        let image = self.images.prepare(&wish, &machine_of(node)).await;
+        let image = self.images.prepare(node).await;
         image.map_err(|error| AgentFailure {
             is_final: !error.is_passing(),
             text: error.to_string().into(),
         })
     }
-}
-
-/// The projects whose members may change a node.
-fn machine_of(node: &NodeRecord) -> Vec<&str> {
-    let projects = [&node.owner, &node.lessee].into_iter();
-    projects.filter_map(Option::as_deref).collect()
 }
 
 fn agent(node: &NodeRecord) -> Result<Agent, AgentFailure> {

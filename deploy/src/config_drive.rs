@@ -5,14 +5,11 @@
 //!
 //! Everything here that decodes or packs takes up to half a second for the largest drive: call it where that may block.
 
-use crate::background;
 use crate::iso::{Iso, IsoFile};
 use crate::web::WebAddress;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_model::ids::NodeId;
-use baton_model::port::BoxFuture;
-use baton_model::port::agent::Drives;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -124,24 +121,6 @@ impl ConfigDrive {
                 Err(ConfigDriveError::Form)
             }
         }
-    }
-}
-
-/// Judges config drives when users hand them in.
-#[derive(Clone, Copy, Debug)]
-pub struct DriveCheck;
-
-impl Drives for DriveCheck {
-    fn check(&self, drive: Value) -> BoxFuture<'static, Result<(), Box<str>>> {
-        Box::pin(async move {
-            let checked = background::run(move || ConfigDrive::read(&drive).map(drop)).await;
-            match checked {
-                // Ironic takes every base64 text. What is in it matters to a machine that gets it, and fails its deployment.
-                Ok(Ok(()) | Err(ConfigDriveError::Content(_))) => Ok(()),
-                Ok(Err(error)) => Err(error.to_string().into()),
-                Err(error) => Err(error.to_string().into()),
-            }
-        })
     }
 }
 

@@ -1,43 +1,83 @@
 //! Logs of deploy agents, as files that operators of Ironic know: `<node>[_<instance>]_<time>.tar.gz`.
 
+use crate::objects::{self, Container, Trusted};
+use baton_config::Config;
+use baton_config::sections::LogsBackend;
 use baton_model::env::Clock;
 use baton_model::ids::NodeId;
+use bytes::Bytes;
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Files that are kept. Each has 0.1 to 5 MiB.
 const FILES_MAX: usize = 1000;
 
-/// The directory.
+/// Where they are kept.
 pub(crate) struct Logs {
     path: PathBuf,
+    /// The place in an object store, and its name.
+    container: Option<(Container, PathBuf)>,
+    lifetime: Duration,
     clock: Arc<dyn Clock>,
 }
 
 impl Logs {
-    pub(crate) const fn new(path: PathBuf, clock: Arc<dyn Clock>) -> Self {
-        Self { path, clock }
+    pub(crate) fn new(
+        config: &Config,
+        clock: Arc<dyn Clock>,
+        swift: Option<Trusted>,
+    ) -> Result<Self, String> {
+        let agent = &config.agent;
+        let name = &agent.deploy_logs_swift_container;
+        let container = match agent.deploy_logs_storage_backend {
+            LogsBackend::Local => None,
+            LogsBackend::Swift => Some(Container::in_swift(swift, name)?),
+            LogsBackend::S3 => Some(Container::in_s3(&config.s3, name)?),
+        };
+        Ok(Self {
+            path: agent.deploy_logs_local_path.clone(),
+            container: container.map(|container| (container, name.into())),
+            lifetime: Duration::from_hours(24) * agent.deploy_logs_swift_days_to_expire,
+            clock,
+        })
     }
 
-    /// Writes one archive, and removes the oldest ones.
-    pub(crate) fn save(
+    /// Keeps one archive, and says where. What the object store does not take goes to the directory: it cannot be collected again.
+    pub(crate) async fn save(
         &self,
         node: NodeId,
         instance: Option<Uuid>,
-        archive: &[u8],
-    ) -> io::Result<PathBuf> {
-        fs::create_dir_all(&self.path)?;
-        let millis = i64::try_from(self.clock.wall().0).unwrap_or_default();
-        let time = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
+        archive: Bytes,
+    ) -> Result<PathBuf, String> {
+        let time = objects::now(&*self.clock);
         let instance = instance.map_or_else(String::new, |instance| format!("_{instance}"));
         let name = format!(
             "{node}{instance}_{}.tar.gz",
             time.strftime("%Y-%m-%d-%H-%M-%S")
         );
+        if let Some((container, place)) = &self.container {
+            match container
+                .put(&name, archive.clone(), time, self.lifetime)
+                .await
+            {
+                Ok(()) => return Ok(place.join(name)),
+                Err(error) => {
+                    tracing::warn!(%node, error, "the object store did not take the logs of the deploy agent")
+                }
+            }
+        }
+        self.write(&name, &archive)
+            .map_err(|error| error.to_string())
+    }
+
+    /// Writes one file, and removes the oldest ones.
+    fn write(&self, name: &str, archive: &[u8]) -> io::Result<PathBuf> {
+        fs::create_dir_all(&self.path)?;
         let path = self.path.join(name);
         // They may hold what users wrote.
         let mut options = fs::OpenOptions::new();
@@ -82,13 +122,16 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_file_is_named_by_node_instance_and_time() {
+    #[tokio::test]
+    async fn a_file_is_named_by_node_instance_and_time() {
         let dir = tempfile::tempdir().unwrap();
-        let logs = Logs::new(dir.path().join("deploy"), Arc::new(Noon));
+        let mut config = Config::default();
+        config.agent.deploy_logs_local_path = dir.path().join("deploy");
+        let logs = Logs::new(&config, Arc::new(Noon), None).unwrap();
         let instance = Some(Uuid::from_u128(2));
         let file = logs
-            .save(NodeId(Uuid::from_u128(1)), instance, b"x")
+            .save(NodeId(Uuid::from_u128(1)), instance, "x".into())
+            .await
             .unwrap();
         assert!(file.ends_with(
             "00000000-0000-0000-0000-000000000001_00000000-0000-0000-0000-000000000002_2027-01-15-08-00-00.tar.gz"

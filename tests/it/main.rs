@@ -22,6 +22,7 @@ mod locks;
 mod neutron;
 mod notifications;
 mod nova;
+mod objects;
 mod operators;
 mod oracle;
 mod packages;

@@ -19,6 +19,7 @@ use baton_model::machine::{
 use baton_model::node::intent::{Intent, IntentKind};
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
 use baton_model::outbox::{Contradiction, OutboxStats};
 use baton_model::port::BoxFuture;
 use baton_model::port::agent::Drives;
@@ -45,6 +46,10 @@ impl Drives for Customs {
     fn check(&self, drive: Value) -> BoxFuture<'static, Result<(), Box<str>>> {
         let is_fine = drive != "contraband";
         Box::pin(async move { is_fine.then_some(()).ok_or_else(|| "not allowed".into()) })
+    }
+
+    fn keep(&self, _: Arc<NodeRecord>, drive: Value) -> BoxFuture<'_, Result<Value, Box<str>>> {
+        Box::pin(async move { Ok(drive) })
     }
 }
 

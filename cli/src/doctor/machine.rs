@@ -66,7 +66,13 @@ pub(super) async fn examine(
         }
     }
     if let Some(url) = image {
-        found.push(fetch("image_source", url).await);
+        found.push(match url.split_once("://") {
+            None | Some(("glance", _)) => Ok(format!(
+                "image_source {url}: in Glance; it was not looked at"
+            )),
+            Some(("oci", _)) => Ok("image_source: in a registry; it was not looked at".to_owned()),
+            Some(_) => fetch("image_source", url).await,
+        });
     }
     Ok(found)
 }

@@ -128,6 +128,13 @@ section! {
     /// Priorities of verify steps, as `"interface.step" = priority`. 0 disables a step.
     verify_step_priority_override: BTreeMap<String, u32> = Nothing, live, planned;
 
+    // --- Config drives ---
+    /// Container in Swift, or folder in the S3 bucket, for `deploy.configdrive_use_object_store`.
+    configdrive_swift_container: String = "ironic_configdrive_container";
+    /// How long a config drive in the object store can be read, in seconds. Swift then deletes it. In Ironic the default is two minutes
+    /// more than `deploy_callback_timeout`.
+    configdrive_swift_temp_url_duration: Seconds = 86_400, range(60, 604_800);
+
     // --- Images ---
     /// Directories whose files can be used as images, kernels and ramdisks, with `file://` URLs.
     file_url_allowed_paths: Vec<String> = ["/var/lib/ironic"];

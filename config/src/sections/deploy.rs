@@ -19,6 +19,18 @@ choice! {
     }
 }
 
+choice! {
+    /// Where the logs of deploy agents are kept.
+    pub enum LogsBackend {
+        /// In a directory of the conductor.
+        Local = "local",
+        /// In the store of `[swift]`.
+        Swift = "swift",
+        /// In the bucket of `[s3]`.
+        S3 = "s3",
+    }
+}
+
 section! {
     /// Deployment and cleaning of machines: what they fetch from this conductor.
     pub struct DeploySection in "deploy";
@@ -32,6 +44,9 @@ section! {
     /// Follow redirects of image servers to other hosts with private addresses. Only set this if you trust all servers that users
     /// take images from: they could make baton request any address of your network.
     allow_private_redirects: bool = false, ours;
+    /// Keep config drives in an object store instead of the records of the nodes: in that of `[s3]` if it is set, else in Swift.
+    /// Drives of about 1 MiB and more need this.
+    configdrive_use_object_store: bool = false;
     /// Leave machines running with the deploy agent after cleaning and inspection, so that the next deployment need not boot it.
     fast_track: bool = false, live;
     /// Boot the machine all the same if its agent has not called for this time, in seconds.
@@ -57,13 +72,19 @@ section! {
     max_command_attempts: u32 = 3, range(1, 100);
     /// Accept MD5 checksums of images.
     allow_md5_checksum: bool = true;
-    /// Let the agent install GRUB on the disks of a software RAID that boots in BIOS mode. It then runs programs of the image as
-    /// root. Without this, deployments to such volumes fail.
+    /// Let the agent install GRUB: for partition images, and on the disks of a software RAID that boots in BIOS mode. It then runs
+    /// programs of the image as root. Without this, such deployments fail.
     enable_bios_bootloader_install: bool = false, live;
     /// When to collect the logs of the deploy agent.
     deploy_logs_collect: CollectLogs = "on_failure";
     /// Directory for these logs. baton keeps the newest 1,000 files.
     deploy_logs_local_path: PathBuf = "/var/log/ironic/deploy";
+    /// Where to keep these logs. What an object store does not take goes to `deploy_logs_local_path`.
+    deploy_logs_storage_backend: LogsBackend = "local";
+    /// Container in Swift, or folder in the S3 bucket, for these logs.
+    deploy_logs_swift_container: String = "ironic_deploy_logs_container";
+    /// Days after which Swift deletes them; 0 for never. In S3, a lifecycle rule of the bucket has to do this.
+    deploy_logs_swift_days_to_expire: u32 = 30, range(0, 36_500);
 }
 
 section! {

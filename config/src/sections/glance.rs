@@ -1,4 +1,4 @@
-//! `[glance]`: the image service, from which images are deployed by their id.
+//! `[glance]`: the image service, from which images are deployed by their id or name.
 
 use super::login::login_section;
 use crate::option::kinds::Seconds;

@@ -20,6 +20,7 @@ mod notifier;
 mod nova;
 mod redfish;
 mod sensor_data;
+mod storage;
 mod sync_pool;
 
 pub use admin::AdminSection;
@@ -28,7 +29,9 @@ pub use cinder::CinderSection;
 pub use cluster::ClusterSection;
 pub use conductor::{CleaningStepSource, ConductorSection, LesseeSource};
 pub use default::{AuthStrategy, DefaultSection};
-pub use deploy::{AgentSection, AutoDiscoverySection, CollectLogs, DeploySection, PxeSection};
+pub use deploy::{
+    AgentSection, AutoDiscoverySection, CollectLogs, DeploySection, LogsBackend, PxeSection,
+};
 pub use fake::FakeSection;
 pub use glance::GlanceSection;
 pub use ipmi::IpmiSection;
@@ -42,4 +45,5 @@ pub use notifier::NotifierSection;
 pub use nova::NovaSection;
 pub use redfish::RedfishSection;
 pub use sensor_data::SensorDataSection;
+pub use storage::{OciSection, S3Section, SwiftSection};
 pub use sync_pool::SyncPoolSection;

@@ -2,8 +2,9 @@
 //!
 //! Names and parameters are those of ironic-python-agent's extensions (`ironic_python_agent/extensions/*.py`).
 
+use crate::image::Layout;
 use baton_model::json::Json;
-use baton_model::machine::Flow;
+use baton_model::machine::{BootMode, Flow};
 use baton_model::secret::Secret;
 use serde_json::{Map, Value, json};
 use std::fmt;
@@ -72,6 +73,27 @@ pub enum Command {
 }
 
 impl Command {
+    /// What makes a partition image bootable, from the answer to [`Self::GetPartitionUuids`]; `None` if the agent has written a whole
+    /// disk.
+    ///
+    /// # Errors
+    /// The root partition has no UUID. With an empty one, the agent would run the programs of any partition that lacks a label.
+    pub fn boot_partitions(
+        uuids: &Map<String, Value>,
+        mode: BootMode,
+    ) -> Result<Option<Self>, &'static str> {
+        if !uuids.contains_key("partitions") {
+            return Ok(None);
+        }
+        let text = |key: &str| uuids.get(key).and_then(Value::as_str).map(Box::from);
+        Ok(Some(Self::InstallBootloader {
+            root_uuid: text("root uuid").ok_or("the deploy agent finds no UUID of the root partition; does udev run in its ramdisk?")?,
+            efi_system_part_uuid: text("efi system partition uuid"),
+            prep_boot_part_uuid: text("PReP Boot partition uuid"),
+            target_boot_mode: mode.as_str().into(),
+        }))
+    }
+
     /// The name that goes over the wire.
     #[must_use]
     pub fn name(&self) -> Box<str> {
@@ -194,13 +216,15 @@ pub struct WriteImage {
     pub sha256: Box<str>,
     /// Where the agent fetches the config drive.
     pub config_drive: Option<Box<str>>,
+    /// The partitions to make, for a partition image.
+    pub layout: Option<Layout>,
 }
 
 impl WriteImage {
     /// The `args` of the step.
     #[must_use]
     pub fn args(&self, node_uuid: &str) -> Json {
-        let image_info = json!({
+        let mut image_info = json!({
             "id": self.id.replace('/', "_"),
             "urls": [self.url],
             "disk_format": self.disk_format,
@@ -211,6 +235,12 @@ impl WriteImage {
             "os_hash_value": self.sha256,
             "node_uuid": node_uuid,
         });
+        if let Value::Object(layout) = json!(self.layout) {
+            image_info["image_type"] = "partition".into();
+            for (key, value) in layout {
+                image_info[key] = value;
+            }
+        }
         let mut args = Map::new();
         args.insert("image_info".to_owned(), image_info);
         args.insert("configdrive".to_owned(), json!(self.config_drive));

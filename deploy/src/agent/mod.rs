@@ -124,7 +124,7 @@ impl AgentClient {
             path: format!(
                 "/v1/commands/?wait={}&agent_token={}",
                 command.waits(),
-                percent_encoded(agent.token.expose())
+                net::escape(agent.token.expose())
             ),
             body: body.to_string().into(),
             repeatable: command.is_repeatable(),
@@ -153,7 +153,7 @@ impl AgentClient {
     /// # Errors
     /// There is no answer.
     pub async fn commands(&self, agent: &Agent) -> Result<Vec<CommandReport>, AgentError> {
-        let token = percent_encoded(agent.token.expose());
+        let token = net::escape(agent.token.expose());
         let call = AgentRequest {
             agent,
             attempted: "list of commands",
@@ -333,17 +333,4 @@ impl AgentRequest<'_> {
 
 fn means_busy(words: &str) -> bool {
     words.to_ascii_lowercase().contains("agent is busy")
-}
-
-/// Tokens that baton makes need no encoding; one that an operator wrote into a ramdisk may.
-fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'~') {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
 }

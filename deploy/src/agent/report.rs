@@ -142,11 +142,12 @@ impl CommandReport {
         Some(AgentSteps { steps, version })
     }
 
-    /// The identifiers of `get_partition_uuids`, such as `root uuid` and `efi system partition uuid`; empty ones are left out.
+    /// The identifiers of `get_partition_uuids`, such as `root uuid` and `efi system partition uuid`, and the `partitions` that the
+    /// agent has made; empty ones are left out.
     #[must_use]
     pub fn partition_uuids(&self) -> Option<Map<String, Value>> {
         let mut uuids = self.result()?.as_object()?.clone();
-        uuids.retain(|_, value| value.as_str().is_some_and(|text| !text.is_empty()));
+        uuids.retain(|_, value| !value.is_null() && *value != "");
         Some(uuids)
     }
 

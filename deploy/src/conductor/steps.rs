@@ -2,7 +2,7 @@
 
 use super::{Inner, agent, later, never};
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, CommandState, WriteImage};
-use crate::image::ImageWish;
+use crate::image::{ImageWish, machine_of};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::json::Json;
@@ -200,6 +200,7 @@ impl Inner {
             url: address(Item::Image, Some(&image)),
             disk_format: image.disk_format(),
             sha256: image.sha256().into(),
+            layout: image.layout().cloned(),
             config_drive: attempt
                 .config_drive
                 .is_some()
@@ -211,43 +212,62 @@ impl Inner {
         Ok(Json::from_map(&step))
     }
 
-    /// UEFI finds a written disk by a boot entry, and BIOS a software RAID by the boot loader on each of its disks. The agent makes
-    /// both.
+    /// Makes the written disk bootable, and flushes it.
     pub(super) async fn finish_disk(&self, node: &NodeRecord) -> Result<Answer, AgentFailure> {
         const NAME: &str = "install_bootloader";
         let agent = agent(node)?;
-        let mode = boot_mode(node);
-        if mode == BootMode::Uefi || has_software_raid(node) {
-            let running = || Answer::Running("the deploy agent to make the disk bootable".into());
-            let commands = self.client.commands(&agent).await?;
-            let last = commands.iter().rfind(|one| &*one.name == NAME);
-            match last.map(|one| &one.state) {
-                None => {
-                    let command = Command::InstallBootloader {
-                        root_uuid: self.root(node, mode, &agent).await?,
-                        efi_system_part_uuid: None,
-                        prep_boot_part_uuid: None,
-                        target_boot_mode: mode.as_str().into(),
-                    };
+        let running = || Answer::Running("the deploy agent to make the disk bootable".into());
+        let commands = self.client.commands(&agent).await?;
+        let last = commands.iter().rfind(|one| &*one.name == NAME);
+        match last.map(|one| &one.state) {
+            None => {
+                if let Some(command) = self.boot_loader(node, &agent).await? {
                     self.client.run(&agent, &command).await?;
                     return Ok(running());
                 }
-                Some(CommandState::Running) => return Ok(running()),
-                Some(CommandState::Failed(failure)) => {
-                    let hint = if failure.details.contains("enable_bios_bootloader_install") {
-                        "; if you trust the image, set `agent.enable_bios_bootloader_install`"
-                    } else {
-                        ""
-                    };
-                    let text = format!("Failed to install a bootloader: {failure}{hint}");
-                    return Err(never(text));
-                }
-                Some(CommandState::Succeeded(_) | CommandState::VersionMismatch) => {}
             }
+            Some(CommandState::Running) => return Ok(running()),
+            Some(CommandState::Failed(failure)) => {
+                let hint = if failure.details.contains("enable_bios_bootloader_install") {
+                    "; if you trust the image, set `agent.enable_bios_bootloader_install`"
+                } else {
+                    ""
+                };
+                let text = format!("Failed to install a bootloader: {failure}{hint}");
+                return Err(never(text));
+            }
+            Some(CommandState::Succeeded(_) | CommandState::VersionMismatch) => {}
         }
         self.client.run(&agent, &Command::Sync).await?;
         self.save_logs_at_the_end(node, Flow::Deploy, &agent).await;
         Ok(Answer::Done)
+    }
+
+    /// What the disk needs in order to boot: a partition image has no boot loader, UEFI finds a disk by a boot entry, and BIOS a
+    /// software RAID by the boot loader on each of its disks.
+    async fn boot_loader(
+        &self,
+        node: &NodeRecord,
+        agent: &Agent,
+    ) -> Result<Option<Command>, AgentFailure> {
+        let mode = boot_mode(node);
+        // The agent knows what it has written; a name or tag may mean another image by now.
+        if node.instance_info.to_map().contains_key("root_gb") {
+            let uuids = self.client.run(agent, &Command::GetPartitionUuids).await?;
+            let uuids = uuids.partition_uuids().unwrap_or_default();
+            if let Some(command) = Command::boot_partitions(&uuids, mode).map_err(never)? {
+                return Ok(Some(command));
+            }
+        }
+        if mode == BootMode::Bios && !has_software_raid(node) {
+            return Ok(None);
+        }
+        Ok(Some(Command::InstallBootloader {
+            root_uuid: self.root(node, mode, agent).await?,
+            efi_system_part_uuid: None,
+            prep_boot_part_uuid: None,
+            target_boot_mode: mode.as_str().into(),
+        }))
     }
 
     /// The file system that the boot loader has to find. For a software RAID, Ironic takes it from the user or from Glance
@@ -264,11 +284,8 @@ impl Inner {
             return Ok(given.into());
         }
         if has_software_raid(node)
-            && let ImageWish::Glance(id) = self.wish(node)?
-            && let Ok(found) = self
-                .images
-                .find_in_glance(id, &super::machine_of(node))
-                .await
+            && let ImageWish::Glance(image, _) = self.wish(node)?
+            && let Ok(found) = self.images.find_in_glance(&image, &machine_of(node)).await
             && let Some(root) = found.root
         {
             return Ok(root);
@@ -300,10 +317,14 @@ impl Inner {
                 .ok_or_else(|| "it sent none".to_owned()),
             Err(error) => Err(error.to_string()),
         };
-        let saved = archive.and_then(|archive| {
-            let saved = self.logs.save(node.id, node.instance_uuid, &archive);
-            saved.map_err(|error| error.to_string())
-        });
+        let saved = match archive {
+            Ok(archive) => {
+                self.logs
+                    .save(node.id, node.instance_uuid, archive.into())
+                    .await
+            }
+            Err(error) => Err(error),
+        };
         match saved {
             Ok(file) => {
                 tracing::info!(node = %node.id, file = %file.display(), "saved the logs of the deploy agent")

@@ -3,7 +3,6 @@
 use super::checksum::Checksum;
 use crate::web::WebError;
 use baton_model::ids::NodeId;
-use uuid::Uuid;
 
 /// An image that cannot be had.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,7 +24,7 @@ pub enum ImageError {
         reason: Box<str>,
     },
     /// Ironic can do this, and baton cannot yet.
-    #[error("{0} are not supported yet; use a whole-disk image at an http, https or file address")]
+    #[error("{0} are not supported yet; use an http, https, oci or file address")]
     Unsupported(&'static str),
     /// A file on this conductor that may not be read, or cannot.
     #[error("{path}: {reason}")]
@@ -49,8 +48,16 @@ pub enum ImageError {
     /// An image of Glance that cannot be used.
     #[error("image {image} of Glance cannot be used: {reason}")]
     Glance {
-        /// Its id.
-        image: Uuid,
+        /// Its id or name.
+        image: Box<str>,
+        /// Why.
+        reason: Box<str>,
+    },
+    /// An image of a container registry that cannot be used.
+    #[error("image {image} cannot be used: {reason}")]
+    Registry {
+        /// Its address.
+        image: Box<str>,
         /// Why.
         reason: Box<str>,
     },
@@ -96,6 +103,11 @@ impl ImageError {
     pub(super) fn invalid(key: &'static str, reason: &str) -> Self {
         let reason = reason.into();
         Self::Invalid { key, reason }
+    }
+
+    /// Whether a server has refused the login.
+    pub(super) fn is_unauthorized(&self) -> bool {
+        matches!(self, Self::Web(error) if error.status == Some(401))
     }
 
     /// Whether another attempt may succeed without a change by somebody. Image servers were asked several times already.

@@ -2,8 +2,17 @@
 //!
 //! A server that answers every question with a login page would otherwise have that page written to a disk.
 
-/// Bytes from the start that tell every format apart; the mark of an ISO 9660 file system ends at 32,774.
-pub(super) const HEAD_BYTES: usize = 64 << 10;
+/// Bytes from the start that tell every format apart; the mark of Btrfs ends at 65,608.
+pub(super) const HEAD_BYTES: usize = 68 << 10;
+
+/// What an image is written to (`image_type`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ImageType {
+    /// A disk: it has its own partitions and boot loader.
+    WholeDisk,
+    /// A partition, which the agent makes.
+    Partition,
+}
 
 /// A format that can be written to a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +23,8 @@ pub(super) enum Format {
     Mbr,
     /// An ISO 9660 file system that also has a partition table, as installers and live systems do.
     Iso,
+    /// One file system, for a partition.
+    FileSystem,
     /// QEMU's format.
     Qcow2,
 }
@@ -23,7 +34,7 @@ impl Format {
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Gpt => "gpt",
-            Self::Mbr => "raw",
+            Self::Mbr | Self::FileSystem => "raw",
             Self::Iso => "iso",
             Self::Qcow2 => "qcow2",
         }
@@ -63,9 +74,9 @@ const OTHERS: &[(usize, &[u8], &str)] = &[
     (0, b"WithoutFreeSpace", "a Parallels disk"),
     (0, b"WithouFreSpacExt", "a Parallels disk"),
     (0, b"LUKS\xba\xbe", "an encrypted disk"),
-    (0, b"\x1f\x8b", "compressed with gzip"),
-    (0, b"\xfd7zXZ\0", "compressed with xz"),
-    (0, b"\x28\xb5\x2f\xfd", "compressed with zstd"),
+    (0, b"\x1f\x8b", "compressed twice, first with gzip"),
+    (0, b"\xfd7zXZ\0", "compressed twice, first with xz"),
+    (0, b"\x28\xb5\x2f\xfd", "compressed twice, first with zstd"),
     (0, b"BZh", "compressed with bzip2"),
     (0, b"PK\x03\x04", "a ZIP archive"),
     (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive"),
@@ -75,9 +86,34 @@ const OTHERS: &[(usize, &[u8], &str)] = &[
 /// Where the mark of an ISO 9660 file system stands (ECMA-119 §8.1.2, sector 16).
 const ISO_MARK: usize = 32_769;
 
+/// The marks of ext2 to ext4, XFS and Btrfs.
+const FILE_SYSTEMS: [(usize, &[u8]); 3] =
+    [(1080, b"\x53\xef"), (0, b"XFSB"), (65_600, b"_BHRfS_M")];
+
+fn has(head: &[u8], at: usize, mark: &[u8]) -> bool {
+    head.get(at..).is_some_and(|rest| rest.starts_with(mark))
+}
+
+/// Refuses a disk in place of a partition, and the other way round. The error is fit to follow "it is ".
+pub(super) fn check_type(head: &[u8], wanted: ImageType) -> Result<(), &'static str> {
+    let is_file_system = FILE_SYSTEMS.iter().any(|(at, mark)| has(head, *at, mark));
+    match (wanted, is_file_system, has(head, 510, b"\x55\xaa")) {
+        (ImageType::WholeDisk, true, false) => Err(
+            "a single file system; partition images need image_type=partition and root_gb in instance_info",
+        ),
+        (ImageType::Partition, false, true) => Err(
+            "a whole disk, and described as a partition image; set image_type=whole-disk in instance_info",
+        ),
+        (ImageType::Partition, false, false) => {
+            Err("no partition image: it has no ext4, XFS or Btrfs file system")
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Finds out what a file is. The error says what it is instead, fit to follow "it is ".
-pub(super) fn detect(head: &[u8]) -> Result<Format, &'static str> {
-    let has = |at: usize, mark: &[u8]| head.get(at..).is_some_and(|rest| rest.starts_with(mark));
+pub(super) fn detect(head: &[u8], wanted: ImageType) -> Result<Format, &'static str> {
+    let has = |at: usize, mark: &[u8]| has(head, at, mark);
     if has(0, b"QFI\xfb") {
         return Ok(Format::Qcow2);
     }
@@ -89,11 +125,13 @@ pub(super) fn detect(head: &[u8]) -> Result<Format, &'static str> {
             "a web page, as servers send it in place of a file: check the address and the credentials",
         );
     }
+    check_type(head, wanted)?;
+    if wanted == ImageType::Partition {
+        return Ok(Format::FileSystem);
+    }
     if !has(510, b"\x55\xaa") {
         return Err(if has(ISO_MARK, b"CD001") {
             "a CD without a partition table, which no machine boots from a disk"
-        } else if has(1080, b"\x53\xef") {
-            "a single file system; partition images are not supported yet"
         } else {
             "no disk: it has no partition table"
         });
@@ -119,6 +157,10 @@ fn is_html(head: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn detect(head: &[u8]) -> Result<Format, &'static str> {
+        super::detect(head, ImageType::WholeDisk)
+    }
 
     /// `marks` at their places in zeros.
     fn head(marks: &[(usize, &[u8])]) -> Vec<u8> {

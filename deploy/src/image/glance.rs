@@ -1,10 +1,12 @@
-//! [`Glance`]: images that are named by their id in OpenStack's image service.
+//! [`Glance`]: images that are named by their id or name in OpenStack's image service.
 //!
 //! The source is Glance's API v2: `GET /v2/images/{id}` says what an image is, `GET /v2/images/{id}/file` is its file.
 
 use super::checksum::{Algorithm, Checksum};
 use super::error::ImageError;
-use super::spec::{ChecksumSource, ImageSource, ImageSpec};
+use super::format::ImageType;
+use super::spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
+use crate::net::escape;
 use crate::web::{Web, WebAddress, WebError, WebOptions};
 use baton_model::port::service::{Access, Service};
 use serde::Deserialize;
@@ -14,6 +16,11 @@ use uuid::Uuid;
 
 /// Largest description of an image; usual ones have 2 KB, and a property has up to 64 KB.
 const RECORD_BYTES_MAX: usize = 1 << 20;
+
+/// Most images of one name that are looked at, in all projects together. Each may need a request for its members.
+const NAMESAKES_MAX: usize = 100;
+/// Ids that a refusal lists: enough to see the mistake.
+const SHOWN_MAX: usize = 3;
 
 /// The image service, and a client for it.
 #[derive(Clone)]
@@ -25,6 +32,7 @@ pub struct Glance {
 /// What Glance says of an image. Other properties are the users'.
 #[derive(Deserialize)]
 struct Record {
+    id: Uuid,
     status: Box<str>,
     visibility: Box<str>,
     #[serde(default)]
@@ -39,6 +47,15 @@ struct Record {
     os_hash_value: Option<Box<str>>,
     #[serde(default)]
     rootfs_uuid: Option<Box<str>>,
+    img_type: Option<Box<str>>,
+    kernel_id: Option<Box<str>>,
+    ramdisk_id: Option<Box<str>>,
+}
+
+#[derive(Deserialize)]
+struct Listing {
+    images: Vec<Record>,
+    next: Option<Box<str>>,
 }
 
 #[derive(Deserialize)]
@@ -73,26 +90,42 @@ impl Glance {
     }
 
     /// Looks an image up for a machine of these projects, its owner and its lessee.
-    pub(super) async fn find(&self, id: Uuid, machine_of: &[&str]) -> Result<Found, ImageError> {
-        let mut access = self.access(None).await?;
-        let mut record = self.read::<Record>(&access, &format!("{id}")).await;
-        if record
-            .as_ref()
-            .is_err_and(|error| error.status == Some(401))
-        {
+    pub(super) async fn find(
+        &self,
+        image: &GlanceImage,
+        machine_of: &[&str],
+    ) -> Result<Found, ImageError> {
+        let access = self.access(None).await?;
+        match self.find_with(&access, image, machine_of).await {
             // Tokens can end before their time.
-            access = self.access(Some(access)).await?;
-            record = self.read(&access, &format!("{id}")).await;
+            Err(error) if error.is_unauthorized() => {
+                let access = self.access(Some(access)).await?;
+                self.find_with(&access, image, machine_of).await
+            }
+            found => found,
         }
-        let record = record?;
+    }
+
+    async fn find_with(
+        &self,
+        access: &Access,
+        image: &GlanceImage,
+        machine_of: &[&str],
+    ) -> Result<Found, ImageError> {
         let refuse = |reason: String| ImageError::Glance {
-            image: id,
+            image: image.to_string().into(),
             reason: reason.into(),
+        };
+        let record: Record = match image {
+            GlanceImage::Id(id) => self.read(access, &format!("/{id}")).await?,
+            GlanceImage::Name(name) => self.named(access, name, machine_of, refuse).await?,
         };
         if *record.status != *"active" {
             return Err(refuse(format!("its status is {}", record.status)));
         }
-        if !self.is_for(&access, id, &record, machine_of).await {
+        // Nodes without a project are changed by administrators and Nova only, who may use every image.
+        let is_free = machine_of.is_empty() || *record.visibility == *"community";
+        if !is_free && !self.is_for(access, &record, machine_of).await? {
             return Err(refuse(
                 "it belongs to another project than the node; share it with the project of the node's owner or lessee, or make it \
                  public"
@@ -103,12 +136,56 @@ impl Glance {
         let checksum = checksum.ok_or_else(|| refuse("Glance has no checksum of it".to_owned()))?;
         Ok(Found {
             spec: ImageSpec {
-                source: ImageSource::Web(address(&access, &format!("{id}/file"))?),
+                source: ImageSource::Web(address(access, &format!("/{}/file", record.id))?),
                 checksum: ChecksumSource::Given(checksum),
-                format: record.disk_format,
+                image_type: record.image_type(),
+                // `ami` says that it is a partition image, and nothing of its format.
+                format: record.disk_format.filter(|format| **format != *"ami"),
             },
-            web: client(&self.web, &access),
+            web: self.web.with_access(access),
             root: record.rootfs_uuid,
+        })
+    }
+
+    /// The one image of this name. Any project can give any name to its images and offer them to the community, so those of
+    /// strangers never count, whatever the node.
+    async fn named(
+        &self,
+        access: &Access,
+        name: &str,
+        machine_of: &[&str],
+        refuse: impl Fn(String) -> ImageError,
+    ) -> Result<Record, ImageError> {
+        let name = escape(name);
+        // Without `eq:`, Glance takes what stands before a colon in the name for an operator.
+        let query = format!("?name=eq:{name}&status=active&limit={NAMESAKES_MAX}");
+        let listing: Listing = self.read(access, &query).await?;
+        if listing.next.is_some() || listing.images.len() > NAMESAKES_MAX {
+            return Err(refuse(
+                "too many images have this name; use the id".to_owned(),
+            ));
+        }
+        let mut usable = Vec::new();
+        for record in listing.images {
+            if self.is_for(access, &record, machine_of).await? {
+                usable.push(record);
+            }
+        }
+        if usable.len() > 1 {
+            let ids: Vec<_> = usable
+                .iter()
+                .take(SHOWN_MAX)
+                .map(|one| one.id.to_string())
+                .collect();
+            let (count, ids) = (usable.len(), ids.join(" or "));
+            return Err(refuse(format!(
+                "{count} images have this name; use an id, such as {ids}"
+            )));
+        }
+        usable.pop().ok_or_else(|| {
+            let reason = "no active image has this name among the public ones and those of the node's projects; check the name, or \
+                          use the id";
+            refuse(reason.to_owned())
         })
     }
 
@@ -122,7 +199,9 @@ impl Glance {
 
     async fn read<T: DeserializeOwned>(&self, access: &Access, path: &str) -> Result<T, WebError> {
         let address = address(access, path)?;
-        let text = client(&self.web, access)
+        let text = self
+            .web
+            .with_access(access)
             .read(&address, RECORD_BYTES_MAX)
             .await?;
         serde_json::from_slice(&text).map_err(|error| {
@@ -131,35 +210,49 @@ impl Glance {
     }
 
     /// Whether an image may be written to a machine of these projects. Whoever belongs to one of them can name any image there, and
-    /// baton's login may see them all. Other nodes are changed by administrators and Nova only, who may use every image.
+    /// baton's login may see them all.
     async fn is_for(
         &self,
         access: &Access,
-        id: Uuid,
         record: &Record,
         machine_of: &[&str],
-    ) -> bool {
-        if machine_of.is_empty() || matches!(&*record.visibility, "public" | "community") {
-            return true;
+    ) -> Result<bool, WebError> {
+        if *record.visibility == *"public" {
+            return Ok(true);
         }
         // What the project of the login has is there for all machines, as in Ironic (`service_utils.is_image_available`).
         let ours = access.project.as_deref();
         let may = |project: &str| ours == Some(project) || machine_of.contains(&project);
         if record.owner.as_deref().is_some_and(may) {
-            return true;
+            return Ok(true);
         }
         if *record.visibility != *"shared" {
-            return false;
+            return Ok(false);
         }
-        let members = self.read::<Members>(access, &format!("{id}/members")).await;
-        let members = members.map_or_else(|_| Vec::new(), |found| found.members);
-        members
+        let members = match self
+            .read::<Members>(access, &format!("/{}/members", record.id))
+            .await
+        {
+            Err(error) if matches!(error.status, Some(403 | 404)) => return Ok(false),
+            found => found?.members,
+        };
+        Ok(members
             .iter()
-            .any(|member| *member.status == *"accepted" && may(&member.member_id))
+            .any(|member| *member.status == *"accepted" && may(&member.member_id)))
     }
 }
 
 impl Record {
+    /// As Ironic decides it (`images.is_whole_disk_image`).
+    fn image_type(&self) -> ImageType {
+        let mut boot_files = self.kernel_id.iter().chain(&self.ramdisk_id);
+        match self.img_type.as_deref() {
+            Some("partition") => ImageType::Partition,
+            None if boot_files.any(|id| !id.is_empty()) => ImageType::Partition,
+            _ => ImageType::WholeDisk,
+        }
+    }
+
     /// The strongest one that is known here. `checksum` is MD5.
     fn checksum(&self) -> Option<Checksum> {
         let strong = self.os_hash_value.as_deref().and_then(Checksum::parse);
@@ -170,21 +263,14 @@ impl Record {
     }
 }
 
-fn client(web: &Web, access: &Access) -> Web {
-    match &access.token {
-        Some(token) => web.with_token(token),
-        None => web.clone(),
-    }
-}
-
 /// The address of something below `images`. The catalog may name the version or not.
 fn address(access: &Access, path: &str) -> Result<WebAddress, WebError> {
     let base = access.url.trim_end_matches('/');
     let base = base.strip_suffix("/v2").unwrap_or(base);
-    WebAddress::parse(&format!("{base}/v2/images/{path}")).map_err(|reason| WebError {
-        address: base.into(),
-        reason: format!("the address of Glance is of no use: {reason}").into(),
-        is_cut: false,
-        status: None,
+    WebAddress::parse(&format!("{base}/v2/images{path}")).map_err(|reason| {
+        WebError::new(
+            &base,
+            &format!("the address of Glance is of no use: {reason}"),
+        )
     })
 }

@@ -1,14 +1,15 @@
 //! What happens to the bytes of an image: checked, counted, packed, stored. Runs on a thread that may block.
 
 use super::checksum::{Algorithm, Checksum, Digester};
+use super::compression::Compression;
 use super::error::ImageError;
-use super::format::{self, Format, HEAD_BYTES};
+use super::format::{self, Format, HEAD_BYTES, ImageType};
 use super::gzip::{Content, GzipWriter};
 use super::qcow2::Qcow2;
 use crate::store::{Coding, Draft, Label, Store, Stored};
 use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
-use std::io::{self, Read, Write};
+use std::io::{self, BufReader, Read, Seek as _, Write};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -16,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 const STEP_BYTES: usize = 256 << 10;
 
 /// One image on its way into the store.
+#[derive(Clone)]
 pub(super) struct Intake {
     pub(super) store: Arc<Store>,
     /// What the store will know it by.
@@ -24,6 +26,7 @@ pub(super) struct Intake {
     pub(super) image: Box<str>,
     pub(super) expected: Option<Checksum>,
     pub(super) declared: Option<Box<str>>,
+    pub(super) image_type: ImageType,
     pub(super) permitted: Arc<[Box<str>]>,
     /// Most bytes of the source, and of the disk that is in it.
     pub(super) bytes_max: u64,
@@ -36,15 +39,39 @@ pub(super) struct Intake {
 impl Intake {
     /// Takes the image in.
     pub(super) fn run(&self, mut source: impl Read) -> Result<Arc<Stored>, ImageError> {
+        let head = self.head(&mut source)?;
+        let Some(compression) = Compression::of(&head) else {
+            return self.take(head, source);
+        };
+        // The checksum is that of the file as it is published, so nothing is unpacked before it is known to be the right one.
+        let mut packed = self.store.draft().map_err(|error| self.stopped(&error))?;
+        self.copy_checked(head.chain(source), &mut packed)?;
+        let mut file = packed.reader().map_err(|error| self.stopped(&error))?;
+        file.rewind().map_err(|error| self.stopped(&error))?;
+        let mut content = compression.unpack(BufReader::new(file));
+        let checked = Self {
+            expected: None,
+            ..self.clone()
+        };
+        checked.take(self.head(&mut content)?, content)
+    }
+
+    fn head(&self, source: &mut impl Read) -> Result<Vec<u8>, ImageError> {
         let mut head = Vec::new();
-        let read = (&mut source).take(HEAD_BYTES as u64).read_to_end(&mut head);
-        read.map_err(|error| self.stopped(&error))?;
-        let format = format::detect(&head).map_err(|reason| self.refused(reason))?;
+        self.copy(source.take(HEAD_BYTES as u64), &mut head, |_| ())?;
+        Ok(head)
+    }
+
+    fn take(&self, head: Vec<u8>, source: impl Read) -> Result<Arc<Stored>, ImageError> {
+        let format =
+            format::detect(&head, self.image_type).map_err(|reason| self.refused(reason))?;
         check_format(format, self.declared.as_deref(), &self.permitted)
             .map_err(|reason| self.refused(&reason))?;
         let source = io::Cursor::new(head).chain(source);
         match format {
-            Format::Gpt | Format::Mbr | Format::Iso => self.take_raw(source, format),
+            Format::Gpt | Format::Mbr | Format::Iso | Format::FileSystem => {
+                self.take_raw(source, format)
+            }
             Format::Qcow2 => self.take_qcow2(source),
         }
     }
@@ -78,7 +105,7 @@ impl Intake {
             self.copy_checked(source, &mut both)?
         };
         let file = original.reader().map_err(|error| self.stopped(&error))?;
-        let disk = Qcow2::open(file, self.bytes_max).map_err(|reason| self.refused(&reason))?;
+        let mut disk = Qcow2::open(file, self.bytes_max).map_err(|reason| self.refused(&reason))?;
         // What cannot be unpacked here, the machine unpacks, and the other way round.
         if disk.is_zstd() || !self.force_raw && !disk.is_extended() {
             let label = Label {
@@ -94,7 +121,9 @@ impl Intake {
         let packing = GzipWriter::new(draft);
         let mut packing = packing.map_err(|error| self.stopped(&error))?;
         let size = disk.size();
-        let copied = self.copy(disk, &mut packing, |_| ())?;
+        let head = self.head(&mut disk)?;
+        format::check_type(&head, self.image_type).map_err(|reason| self.refused(reason))?;
+        let copied = self.copy(head.chain(disk), &mut packing, |_| ())?;
         debug_assert_eq!(copied, size, "a reader gives the whole disk");
         drop(original);
         let (draft, content) = packing.finish().map_err(|error| self.stopped(&error))?;
@@ -154,7 +183,7 @@ impl Intake {
                 Ok(count) => count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                    return Err(self.refused(&format!("a damaged qcow2 image ({error})")));
+                    return Err(self.refused(&format!("a damaged image ({error})")));
                 }
                 Err(error) => return Err(self.stopped(&error)),
             };

@@ -1,34 +1,41 @@
 //! Disk images: found, checked, unpacked and packed once for all machines that want them.
 //!
-//! [`ImageSpec`] is what a user wrote, and never changes. [`Image`] is what follows from it on this conductor: a file that
+//! `ImageSpec` is what a user wrote, and never changes. [`Image`] is what follows from it on this conductor: a file that
 //! the agent writes to a disk byte by byte, compressed, with a checksum of its own. The store knows an image by the checksum
 //! that its user gave, so mirrors, signed addresses and a thousand machines share one file.
 
 mod checksum;
+mod compression;
 mod error;
 mod format;
 mod glance;
 mod gzip;
 mod intake;
+mod layout;
 mod listing;
 pub(crate) mod local;
+mod oci;
 mod qcow2;
 mod spec;
 
 pub use checksum::{Algorithm, Checksum};
 pub use error::ImageError;
 pub use glance::Glance;
-pub use spec::{ChecksumSource, ImageSource, ImageSpec, ImageWish};
+pub use layout::Layout;
+pub use oci::Registries;
+pub(crate) use spec::ImageWish;
 
 use crate::background;
 use crate::flight::Flights;
 use crate::store::{Coding, Store, Stored};
 use crate::web::{FETCHES_MAX, Web, WebAddress};
+use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use data_encoding::HEXLOWER;
-use format::Format;
+use format::{Format, ImageType};
 use intake::Intake;
 use sha2::{Digest as _, Sha256};
+use spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -81,38 +88,54 @@ impl ImageRules {
 
 /// An image that is ready to be written. Its file stays on this conductor for as long as somebody holds this.
 #[derive(Clone, Debug)]
-pub struct Image(Arc<Stored>);
+pub struct Image {
+    stored: Arc<Stored>,
+    layout: Option<Layout>,
+}
 
 impl Image {
+    const fn new(stored: Arc<Stored>) -> Self {
+        Self {
+            stored,
+            layout: None,
+        }
+    }
+
+    /// For a partition image, the partitions of the node that it was prepared for.
+    #[must_use]
+    pub const fn layout(&self) -> Option<&Layout> {
+        self.layout.as_ref()
+    }
+
     /// What [`Images::find`] knows it by; part of its address.
     #[must_use]
     pub fn key(&self) -> &str {
-        &self.0.label().key
+        &self.stored.label().key
     }
 
     /// SHA-256 of what the agent gets after it has undone the compression.
     #[must_use]
     pub fn sha256(&self) -> &str {
-        &self.0.label().sha256
+        &self.stored.label().sha256
     }
 
     /// Bytes that the agent gets.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.0.label().bytes
+        self.stored.label().bytes
     }
 
     /// `disk_format` for the agent: `raw`, or `qcow2` for an image that it unpacks itself.
     #[must_use]
     pub fn disk_format(&self) -> &'static str {
-        match self.0.label().coding {
+        match self.stored.label().coding {
             Coding::Gzip => "raw",
             Coding::Plain => "qcow2",
         }
     }
 
     pub(crate) fn stored(&self) -> Arc<Stored> {
-        Arc::clone(&self.0)
+        Arc::clone(&self.stored)
     }
 }
 
@@ -121,6 +144,7 @@ impl Image {
 pub struct Images {
     web: Web,
     glance: Option<Glance>,
+    registries: Registries,
     store: Arc<Store>,
     rules: Arc<ImageRules>,
     places: Arc<Semaphore>,
@@ -128,12 +152,19 @@ pub struct Images {
 }
 
 impl Images {
-    /// Images from `web`, from Glance, and from this conductor's own files, kept in `store`.
+    /// Images from `web`, from Glance, from registries, and from this conductor's own files, kept in `store`.
     #[must_use]
-    pub fn new(web: Web, glance: Option<Glance>, store: Arc<Store>, rules: ImageRules) -> Self {
+    pub fn new(
+        web: Web,
+        glance: Option<Glance>,
+        registries: Registries,
+        store: Arc<Store>,
+        rules: ImageRules,
+    ) -> Self {
         Self {
             web,
             glance,
+            registries,
             store,
             places: Arc::new(Semaphore::new(rules.concurrency.max(1))),
             rules: Arc::new(rules),
@@ -141,26 +172,68 @@ impl Images {
         }
     }
 
-    /// Has an image ready: at once if it is in the store, else after it was fetched, checked and packed. Whoever asks for an
-    /// image that is on its way waits for the same one. Dropping the last of these calls ends the work. `machine_of`: the projects of
-    /// the machine that it is for.
+    /// Has the image of a node ready: at once if it is in the store, else after it was fetched, checked and packed. Whoever asks for an
+    /// image that is on its way waits for the same one. Dropping the last of these calls ends the work.
     ///
     /// # Errors
     /// See [`ImageError`]. Everybody who waited gets the same.
-    pub async fn prepare(
+    pub async fn prepare(&self, node: &NodeRecord) -> Result<Image, ImageError> {
+        let wish = ImageWish::read(node.id, &node.instance_info, &self.rules)?;
+        let attempt = || Box::pin(self.prepare_wish(&wish, node));
+        match attempt().await {
+            // A token may end while an image waits for its turn, or before a broken transfer goes on.
+            Err(error) if error.is_unauthorized() && !matches!(wish, ImageWish::Described(_)) => {
+                attempt().await
+            }
+            prepared => prepared,
+        }
+    }
+
+    async fn prepare_wish(&self, wish: &ImageWish, node: &NodeRecord) -> Result<Image, ImageError> {
+        let (web, spec) = self.locate(wish, node).await?;
+        let layout = match spec.image_type {
+            ImageType::WholeDisk => None,
+            ImageType::Partition => Some(Layout::read(&node.instance_info)?),
+        };
+        let images = Self {
+            web,
+            ..self.clone()
+        };
+        let image = images.prepare_described(&spec).await?;
+        if let Some(layout) = &layout {
+            layout.check_room(image.bytes())?;
+        }
+        Ok(Image { layout, ..image })
+    }
+
+    /// The file that a wish means now, and the client that gets it.
+    async fn locate(
         &self,
         wish: &ImageWish,
-        machine_of: &[&str],
-    ) -> Result<Image, ImageError> {
+        node: &NodeRecord,
+    ) -> Result<(Web, ImageSpec), ImageError> {
         match wish {
-            ImageWish::Described(spec) => self.prepare_described(spec).await,
-            ImageWish::Glance(id) => {
-                let found = self.find_in_glance(*id, machine_of).await?;
-                let images = Self {
-                    web: found.web,
-                    ..self.clone()
+            ImageWish::Described(spec) => Ok((self.web.clone(), spec.clone())),
+            ImageWish::Glance(image, image_type) => {
+                let found = self.find_in_glance(image, &machine_of(node)).await?;
+                let image_type = image_type.unwrap_or(found.spec.image_type);
+                Ok((
+                    found.web,
+                    ImageSpec {
+                        image_type,
+                        ..found.spec
+                    },
+                ))
+            }
+            ImageWish::Registry(image, image_type) => {
+                let blob = self.registries.find(image, node).await?;
+                let spec = ImageSpec {
+                    source: ImageSource::Web(blob.address),
+                    checksum: ChecksumSource::Given(blob.checksum),
+                    format: None,
+                    image_type: *image_type,
                 };
-                images.prepare_described(&found.spec).await
+                Ok((blob.web, spec))
             }
         }
     }
@@ -169,7 +242,7 @@ impl Images {
     pub(crate) async fn find_boot_file(&self, id: Uuid) -> Result<(Web, WebAddress), ImageError> {
         /// The id of no project: what is booted must be for everybody, since whoever may change a node could name any image.
         const NOBODY: &str = "";
-        let found = self.find_in_glance(id, &[NOBODY]).await?;
+        let found = self.find_in_glance(&GlanceImage::Id(id), &[NOBODY]).await?;
         match found.spec.source {
             ImageSource::Web(address) => Ok((found.web, address)),
             ImageSource::File(_) => Err(ImageError::Unsupported("files of Glance on this machine")),
@@ -179,14 +252,14 @@ impl Images {
     /// What Glance knows of an image.
     pub(crate) async fn find_in_glance(
         &self,
-        id: Uuid,
+        image: &GlanceImage,
         machine_of: &[&str],
     ) -> Result<glance::Found, ImageError> {
         let glance = self.glance.as_ref().ok_or_else(|| ImageError::Glance {
-            image: id,
+            image: image.to_string().into(),
             reason: "baton has no login there; set [glance]".into(),
         })?;
-        glance.find(id, machine_of).await
+        glance.find(image, machine_of).await
     }
 
     async fn prepare_described(&self, spec: &ImageSpec) -> Result<Image, ImageError> {
@@ -200,6 +273,11 @@ impl Images {
             (None, ImageSource::Web(_)) => {
                 return Err(ImageError::invalid("image_checksum", "it is missing"));
             }
+        };
+        // What was checked as one type must not be found as the other.
+        let key = match spec.image_type {
+            ImageType::WholeDisk => key,
+            ImageType::Partition => format!("part-{key}"),
         };
         // Unpacked and original images may lie side by side after a change of the option.
         let key: Box<str> = if self.rules.force_raw {
@@ -222,13 +300,13 @@ impl Images {
     /// An image that is in the store.
     #[must_use]
     pub fn find(&self, key: &str) -> Option<Image> {
-        self.store.get(key).map(Image)
+        self.store.get(key).map(Image::new)
     }
 
     /// The same content may have been stored for somebody who described it rightly.
     fn check_declared(&self, spec: &ImageSpec, image: Image) -> Result<Image, ImageError> {
         let declared = spec.format.as_deref();
-        let format = Format::of_name(&image.0.label().kind).unwrap_or(Format::Mbr);
+        let format = Format::of_name(&image.stored.label().kind).unwrap_or(Format::Mbr);
         match intake::check_format(format, declared, &self.rules.permitted_formats) {
             Ok(()) => Ok(image),
             Err(reason) => Err(ImageError::Refused {
@@ -279,6 +357,7 @@ impl Images {
             image: name(&spec.source),
             expected,
             declared: spec.format.clone(),
+            image_type: spec.image_type,
             permitted: Arc::clone(&self.rules.permitted_formats),
             bytes_max: self.rules.bytes_max,
             force_raw: self.rules.force_raw,
@@ -305,7 +384,7 @@ impl Images {
                 }
             }
         };
-        Ok(Image(stored))
+        Ok(Image::new(stored))
     }
 
     async fn fetch_from_web(
@@ -365,6 +444,12 @@ impl Images {
                 })
             })
     }
+}
+
+/// The projects whose members may change a node.
+pub(crate) fn machine_of(node: &NodeRecord) -> Vec<&str> {
+    let projects = [&node.owner, &node.lessee].into_iter();
+    projects.filter_map(Option::as_deref).collect()
 }
 
 /// An image in messages.

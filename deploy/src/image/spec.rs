@@ -6,37 +6,75 @@
 use super::ImageRules;
 use super::checksum::{Algorithm, Checksum};
 use super::error::ImageError;
+use super::format::ImageType;
+use super::oci::Reference;
 use crate::web::WebAddress;
 use baton_model::hardware::glance_id;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use serde_json::{Map, Value};
+use std::fmt;
 use std::path::PathBuf;
 use uuid::Uuid;
 
 /// What a user wants written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ImageWish {
+pub(crate) enum ImageWish {
     /// The image that the user describes.
     Described(ImageSpec),
-    /// The image with this id in Glance, which knows its checksum and format.
-    Glance(Uuid),
+    /// An image of Glance, which knows its checksum and format, and its type unless the user names one.
+    Glance(GlanceImage, Option<ImageType>),
+    /// An image of a container registry, which knows its checksum.
+    Registry(Reference, ImageType),
+}
+
+/// How a user names an image of Glance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum GlanceImage {
+    Id(Uuid),
+    Name(Box<str>),
+}
+
+impl GlanceImage {
+    /// Longest name that Glance takes.
+    const NAME_CHARS_MAX: usize = 255;
+
+    /// `None` for addresses and paths.
+    fn read(source: &str) -> Option<Self> {
+        let is_bare = !source.contains(":/") && !source.starts_with('/');
+        let name = source
+            .strip_prefix("glance://")
+            .or(is_bare.then_some(source))?;
+        let fits = (1..=Self::NAME_CHARS_MAX).contains(&name.chars().count());
+        fits.then(|| glance_id(name).map_or_else(|| Self::Name(name.into()), Self::Id))
+    }
+}
+
+impl fmt::Display for GlanceImage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Id(id) => write!(f, "{id}"),
+            Self::Name(name) => write!(f, "{name:?}"),
+        }
+    }
 }
 
 /// An image, as its user describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ImageSpec {
+pub(crate) struct ImageSpec {
     /// Where the image is.
-    pub source: ImageSource,
+    pub(crate) source: ImageSource,
     /// What it must be.
-    pub checksum: ChecksumSource,
+    pub(crate) checksum: ChecksumSource,
     /// `image_disk_format`, if given.
-    pub format: Option<Box<str>>,
+    pub(crate) format: Option<Box<str>>,
+    /// What it is written to.
+    pub(crate) image_type: ImageType,
 }
 
 /// Where an image is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ImageSource {
+pub(crate) enum ImageSource {
     /// On a web server.
     Web(WebAddress),
     /// On this conductor.
@@ -55,7 +93,7 @@ impl ImageSource {
 
 /// What an image must be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ChecksumSource {
+pub(crate) enum ChecksumSource {
     /// This.
     Given(Checksum),
     /// What a checksum file says.
@@ -74,7 +112,7 @@ impl ImageWish {
     ///
     /// # Errors
     /// What is missing, wrong or not supported yet, with Ironic's words where it has some.
-    pub fn read(
+    pub(crate) fn read(
         node: NodeId,
         instance_info: &Json,
         rules: &ImageRules,
@@ -85,17 +123,36 @@ impl ImageWish {
             node,
             what: "\"image_source\"",
         })?;
-        let kind = info.text("image_type")?;
-        // Ironic takes an image with a kernel of its own for a partition image.
-        let has_kernel = info.0.contains_key("kernel") || info.0.contains_key("ramdisk");
-        if kind.is_some_and(|kind| kind != "whole-disk") || kind.is_none() && has_kernel {
-            return Err(ImageError::Unsupported(
-                "partition images (image_type other than `whole-disk`)",
+        let image_type = match info.text("image_type")? {
+            None => None,
+            Some("whole-disk") => Some(ImageType::WholeDisk),
+            Some("partition") => Some(ImageType::Partition),
+            Some(_) => {
+                return Err(ImageError::invalid(
+                    "image_type",
+                    "it is neither whole-disk nor partition",
+                ));
+            }
+        };
+        if let Some(image) = GlanceImage::read(source) {
+            return Ok(Self::Glance(image, image_type));
+        }
+        if let Some(reference) = source.strip_prefix("oci://") {
+            let reference = Reference::parse(reference)
+                .map_err(|reason| ImageError::invalid("image_source", reason))?;
+            return Ok(Self::Registry(
+                reference,
+                image_type.unwrap_or(ImageType::WholeDisk),
             ));
         }
-        if let Some(id) = glance_id(source) {
-            return Ok(Self::Glance(id));
-        }
+        let image_type = match image_type {
+            Some(named) => named,
+            // Ironic takes an image with a kernel of its own for a partition image.
+            None if info.text("kernel")?.or(info.text("ramdisk")?).is_some() => {
+                ImageType::Partition
+            }
+            None => ImageType::WholeDisk,
+        };
         let source = read_source(source)?;
         let checksum = read_checksum(node, &info, rules, &source)?;
         let format = info.text("image_disk_format")?.map(str::to_ascii_lowercase);
@@ -103,6 +160,7 @@ impl ImageWish {
             source,
             checksum,
             format: format.map(Into::into),
+            image_type,
         }))
     }
 }
@@ -138,15 +196,12 @@ fn read_source(text: &str) -> Result<ImageSource, ImageError> {
             }
             Ok(ImageSource::File(path.into()))
         }
-        "oci" => Err(ImageError::Unsupported(
-            "images of container registries (oci://)",
-        )),
         "swift" => Err(ImageError::Unsupported(
             "images in the object store (Swift)",
         )),
         _ => Err(ImageError::invalid(
             KEY,
-            "it is neither an address with http://, https:// or file:// nor the id of an image in Glance",
+            "it is neither an address with http://, https://, oci:// or file:// nor the id or name of an image in Glance",
         )),
     }
 }
@@ -226,7 +281,7 @@ mod tests {
     fn read(info: Value) -> Result<ImageSpec, String> {
         match wish(info)? {
             ImageWish::Described(spec) => Ok(spec),
-            ImageWish::Glance(id) => panic!("{id}"),
+            other => panic!("{other:?}"),
         }
     }
 
@@ -262,7 +317,10 @@ mod tests {
         let id = "2d0ab8d9-5ea0-4ff4-8f6c-6d0f1b6c1d3f";
         for source in [id.to_owned(), format!("glance://{id}")] {
             let found = wish(json!({ "image_source": source })).unwrap();
-            assert_eq!(found, ImageWish::Glance(id.parse().unwrap()));
+            assert_eq!(
+                found,
+                ImageWish::Glance(GlanceImage::Id(id.parse().unwrap()), None)
+            );
         }
         let file = read(json!({ "image_source": "file:///var/lib/ironic/a.raw" })).unwrap();
         assert_eq!(file.checksum, ChecksumSource::Unknown);
@@ -298,10 +356,13 @@ mod tests {
                 json!({ "image_source": "http://h/a", "image_os_hash_value": sha, "image_os_hash_algo": "blake2" }),
                 "none of md5",
             ),
-            (json!({ "image_source": "debian" }), "the id of an image"),
             (
-                json!({ "image_source": "oci://h/a:b" }),
-                "oci://) are not supported yet",
+                json!({ "image_source": "/debian" }),
+                "the id or name of an image",
+            ),
+            (
+                json!({ "image_source": "oci://h" }),
+                "write oci://host/repository",
             ),
             (
                 json!({ "image_source": "ftp://h/a" }),
@@ -309,12 +370,8 @@ mod tests {
             ),
             (json!({ "image_source": "file://a" }), "absolute path"),
             (
-                json!({ "image_source": "http://h/a", "image_checksum": sha, "image_type": "partition" }),
-                "partition images",
-            ),
-            (
-                json!({ "image_source": "http://h/a", "image_checksum": sha, "kernel": "x" }),
-                "partition images",
+                json!({ "image_source": "http://h/a", "image_checksum": sha, "image_type": "part" }),
+                "neither whole-disk nor partition",
             ),
         ] {
             let error = read(info.clone()).unwrap_err();

@@ -62,6 +62,17 @@ impl WebAddress {
         authority.rsplit_once('@').map(|(user, _)| user)
     }
 
+    pub(crate) fn has_tls(&self) -> bool {
+        self.uri().scheme_str() == Some("https")
+    }
+
+    /// Host and port, as in the header `Host`.
+    pub(crate) fn host(&self) -> String {
+        let uri = self.uri();
+        let authority = uri.authority().map_or("", |authority| authority.as_str());
+        authority.rsplit('@').next().unwrap_or_default().to_owned()
+    }
+
     /// The path, whose end checksum files name.
     #[must_use]
     pub fn path(&self) -> String {
@@ -79,8 +90,7 @@ impl WebAddress {
         }
         let uri = self.uri();
         let scheme = uri.scheme_str().unwrap_or_default();
-        let host = uri.authority().map_or("", |authority| authority.as_str());
-        let host = host.rsplit('@').next().unwrap_or_default();
+        let host = self.host();
         let path = uri.path();
         Self::parse(&if location.starts_with("//") {
             format!("{scheme}:{location}")

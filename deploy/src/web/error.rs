@@ -15,15 +15,21 @@ pub struct WebError {
     pub is_cut: bool,
     /// The status, if the server answered with one that is no success.
     pub status: Option<u16>,
+    /// How the server wants clients to log in (`WWW-Authenticate`).
+    pub challenge: Option<Box<str>>,
+    /// The server speaks no TLS, or has a certificate that is not trusted.
+    pub is_tls: bool,
 }
 
 impl WebError {
-    pub(crate) fn new(address: &WebAddress, reason: &str) -> Self {
+    pub(crate) fn new(address: &impl ToString, reason: &str) -> Self {
         Self {
             address: address.to_string().into(),
             reason: reason.into(),
             is_cut: false,
             status: None,
+            challenge: None,
+            is_tls: false,
         }
     }
 

@@ -20,13 +20,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_config::tls;
 use baton_model::causes::with_causes;
+use baton_model::port::service::Access;
 use baton_model::secret::Secret;
 use bytes::{Bytes, BytesMut};
 use http_body_util::Full;
 use hyper::header::{self, HeaderMap, HeaderValue};
-use hyper::{Request, StatusCode, Uri};
+use hyper::{Method, Request, StatusCode, Uri};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,7 +98,10 @@ pub struct Credentials {
 pub struct Web {
     options: Arc<WebOptions>,
     tls: TlsConnector,
-    token: Option<HeaderValue>,
+    /// For the server that is named only.
+    headers: HeaderMap,
+    /// The server that has chosen the addresses, if it was not a user.
+    sender: Option<Endpoint>,
 }
 
 impl Web {
@@ -110,20 +115,62 @@ impl Web {
         Self {
             options: Arc::new(options),
             tls: TlsConnector::from(tls),
-            token: None,
+            headers: HeaderMap::new(),
+            sender: None,
         }
     }
 
-    /// The same client, with a token of Keystone for the server that is named, and for none that a redirect leads to.
-    pub(crate) fn with_token(&self, token: &Secret<Box<str>>) -> Self {
-        let mut token = HeaderValue::try_from(&**token.expose()).ok();
-        if let Some(token) = &mut token {
-            token.set_sensitive(true);
+    /// A client of a service that the operator names, which may be on this machine.
+    pub(crate) fn of_operator(tls: ClientConfig) -> Self {
+        Self::new(WebOptions {
+            reach: Reach {
+                loopback: true,
+                ..Reach::default()
+            },
+            tls: Some(Arc::new(tls)),
+            ..WebOptions::default()
+        })
+    }
+
+    /// The same client, with a header for the server that is named, and for none that a redirect leads to.
+    pub(crate) fn with_header(&self, name: &'static str, value: &str) -> Self {
+        let mut web = self.clone();
+        if let Ok(mut value) = HeaderValue::try_from(value) {
+            value.set_sensitive(true);
+            web.headers.insert(name, value);
         }
+        web
+    }
+
+    /// The same client, with the token for a service of OpenStack.
+    pub(crate) fn with_access(&self, access: &Access) -> Self {
+        match &access.token {
+            Some(token) => self.with_header("x-auth-token", token.expose()),
+            None => self.clone(),
+        }
+    }
+
+    /// The same client, for addresses that the server of `sender` has named: it goes only where a redirect of that server may lead.
+    pub(crate) fn sent_by(self, sender: &WebAddress) -> Self {
         Self {
-            token,
-            ..self.clone()
+            sender: Some(endpoint(&sender.uri())),
+            ..self
         }
+    }
+
+    /// One request, without redirects and further attempts. The error says why there is no answer.
+    pub(crate) async fn send(
+        &self,
+        method: Method,
+        address: &WebAddress,
+        body: Bytes,
+    ) -> Result<HttpAnswer, String> {
+        let length = body.len().into();
+        let mut request = Request::new(Full::new(body));
+        *request.method_mut() = method;
+        request.headers_mut().insert(header::CONTENT_LENGTH, length);
+        let answer = self.ask(address, address, request).await;
+        answer.map_err(|(Miss::Passing(error) | Miss::Final(error))| error.reason.into())
     }
 
     /// Opens a file. Its bytes are taken as they are stored: a server may call a file that ends in `.gz` encoded, although it
@@ -136,7 +183,18 @@ impl Web {
         let (answer, paths) = self.insist(address, &HeaderMap::new()).await?;
         let status = answer.response.status();
         if status != StatusCode::OK {
-            return Err(WebError::of_status(address, status));
+            // A server that a redirect has led to must not say where a login is sent.
+            let challenge = answer
+                .response
+                .headers()
+                .get(header::WWW_AUTHENTICATE)
+                .filter(|_| paths.len() == 1);
+            return Err(WebError {
+                challenge: challenge
+                    .and_then(|text| text.to_str().ok())
+                    .map(Into::into),
+                ..WebError::of_status(address, status)
+            });
         }
         let (web, address) = (self.clone(), address.clone());
         Ok(Download::new(web, address, answer, paths, has_checksum))
@@ -210,7 +268,9 @@ impl Web {
         let mut at = address.clone();
         let mut paths = vec![at.path()];
         for _ in 0..=self.options.redirects_max {
-            let answer = self.ask(address, &at, headers).await?;
+            let mut request = Request::default();
+            request.headers_mut().clone_from(headers);
+            let answer = Box::pin(self.ask(address, &at, request)).await?;
             let status = answer.response.status();
             let location = answer.response.headers().get(header::LOCATION);
             let location = location.filter(|_| status.is_redirection());
@@ -234,22 +294,19 @@ impl Web {
         &self,
         named: &WebAddress,
         at: &WebAddress,
-        headers: &HeaderMap,
+        mut request: Request<Full<Bytes>>,
     ) -> Result<HttpAnswer, Miss> {
         let (origin, uri) = (endpoint(&named.uri()), at.uri());
         let endpoint = endpoint(&uri);
+        let chosen = self.sender.as_ref().unwrap_or(&origin);
         // The same host may answer on the usual ports of both schemes; any other port is another service.
-        let is_origin = endpoint.host.eq_ignore_ascii_case(&origin.host)
-            && (endpoint.port == origin.port || matches!(endpoint.port, 80 | 443));
+        let is_origin = endpoint.host.eq_ignore_ascii_case(&chosen.host)
+            && (endpoint.port == chosen.port || matches!(endpoint.port, 80 | 443));
         let passing = |reason: &str| Miss::Passing(WebError::new(named, reason));
 
-        let mut request = Request::new(Full::<Bytes>::default());
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         *request.uri_mut() = path.parse().expect("a part of a valid address");
-        *request.headers_mut() = headers.clone();
-        let host = uri.authority().map_or("", |authority| authority.as_str());
-        let host = host.rsplit('@').next().unwrap_or_default();
-        let host = HeaderValue::from_str(host).expect("a part of a valid address");
+        let host = HeaderValue::try_from(at.host()).expect("a part of a valid address");
         request.headers_mut().insert(header::HOST, host);
         let identity = HeaderValue::from_static("identity");
         request
@@ -258,8 +315,8 @@ impl Web {
         if let Some(value) = self.authorization(at, &endpoint, is_origin) {
             request.headers_mut().insert(header::AUTHORIZATION, value);
         }
-        if let Some(token) = self.token.clone().filter(|_| endpoint == origin) {
-            request.headers_mut().insert("x-auth-token", token);
+        if endpoint == origin {
+            request.headers_mut().extend(self.headers.clone());
         }
 
         let asking = async {
@@ -271,7 +328,14 @@ impl Web {
                         let reason = format!("{} is not asked: {reason}", endpoint.host);
                         Miss::Final(WebError::new(named, &reason))
                     }
-                    Refused::Failed(reason) => passing(&format!("{}: {reason}", endpoint.host)),
+                    // After a redirect, the next attempt may lead to another mirror.
+                    Refused::Tls(reason) if endpoint == origin => Miss::Final(WebError {
+                        is_tls: true,
+                        ..WebError::new(named, &format!("{}: {reason}", endpoint.host))
+                    }),
+                    Refused::Failed(reason) | Refused::Tls(reason) => {
+                        passing(&format!("{}: {reason}", endpoint.host))
+                    }
                 })?;
             net::exchange(connection, request).await.map_err(|error| {
                 passing(&format!(
@@ -317,6 +381,9 @@ impl Web {
                     let tls = self.tls.connect(name, tcp).await;
                     return match tls {
                         Ok(tls) => Ok(Box::new(tls)),
+                        Err(error) if error.kind() == ErrorKind::InvalidData => {
+                            Err(Refused::Tls(format!("TLS: {error}")))
+                        }
                         Err(error) => Err(Refused::Failed(format!("TLS: {error}"))),
                     };
                 }
@@ -379,6 +446,8 @@ enum Refused {
     Forbidden(&'static str),
     /// The network says no.
     Failed(String),
+    /// The server speaks no TLS, or is not trusted.
+    Tls(String),
 }
 
 fn endpoint(uri: &Uri) -> Endpoint {

@@ -12,8 +12,8 @@ for disk in /sys/block/*; do
     done
 done
 [ ! -e /proc/sysrq-trigger ] || mount --bind /dev/null /proc/sysrq-trigger
-mkdir -p /run/ironic-python-agent
-mount -t tmpfs tmpfs /run/ironic-python-agent
+mount -t tmpfs tmpfs /run
+mkdir -p /run/ironic-python-agent /run/udev/data
 ip link set lo up
 ip link add v0 type veth peer name v1
 ip addr add 10.9.9.1/24 dev v0

@@ -25,6 +25,10 @@ class OneDisk(hardware.HardwareManager):
     def get_os_install_device(self, permit_refresh: bool = False) -> str:
         return os.environ["BATON_DISK"]
 
+    def get_boot_info(self) -> Any:
+        # With UEFI the agent would change the boot entries of the machine that runs the test.
+        return hardware.BootInfo("bios")
+
     def get_bmc_address(self) -> None:
         return None
 

@@ -41,6 +41,7 @@ fn write_image() -> Command {
         id: "instance.raw".into(),
         url: "http://192.0.2.1/images/a".into(),
         disk_format: "raw",
+        layout: None,
         sha256: "ab".repeat(32).into(),
         config_drive: None,
     };

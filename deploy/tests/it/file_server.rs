@@ -89,6 +89,10 @@ async fn answer(
     noted: &Mutex<Vec<String>>,
 ) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
+    // The start of TLS, which it does not speak.
+    if stream.fill_buf().await?.starts_with(b"\x16") {
+        return stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
+    }
     let mut asked = Asked::default();
     loop {
         let mut line = String::new();
@@ -104,7 +108,7 @@ async fn answer(
                 asked.from = from.parse().unwrap_or_default();
             }
             "if-range" => asked.if_range = value.to_owned(),
-            "x-auth-token" => asked.token = value.to_owned(),
+            "x-auth-token" | "authorization" => asked.token = value.to_owned(),
             _ => {}
         }
         if line.is_empty() {

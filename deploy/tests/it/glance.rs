@@ -1,11 +1,11 @@
-//! Images that are named by their id, against a server that answers as Glance does.
+//! Images that are named by their id or name, against a server that answers as Glance does.
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
-use super::rig::{Rig, hasty, hex, sha256};
+use super::rig::{Rig, hasty, hex, node, refused, sha256};
 use super::served;
 use baton_deploy::boot::{BootFile, RamdiskFiles};
-use baton_deploy::image::{Glance, ImageError, ImageWish};
+use baton_deploy::image::{Glance, ImageError};
 use baton_deploy::serve::{Files, Item};
 use baton_model::port::BoxFuture;
 use baton_model::port::service::{Access, NoAccess, Service};
@@ -37,12 +37,20 @@ impl Service for Login {
 }
 
 async fn with(record: Value) -> (FileServer, Rig) {
+    with_pages(record, []).await
+}
+
+/// The same, with further or other pages.
+async fn with_pages<const N: usize>(
+    record: Value,
+    more: [(&'static str, Page); N],
+) -> (FileServer, Rig) {
     let guarded = |page| Page::Guarded("new", Box::new(page));
     let text = |value: &Value| guarded(Page::File(value.to_string().into()));
     let members = json!({ "members": [
         { "member_id": FRIENDS, "status": "accepted" }, { "member_id": "4444", "status": "pending" },
     ] });
-    let server = FileServer::start([
+    let pages = [
         (
             "/v2/images/00000000-0000-0000-0000-00002d0ab8d9",
             text(&record),
@@ -55,8 +63,8 @@ async fn with(record: Value) -> (FileServer, Rig) {
             "/v2/images/00000000-0000-0000-0000-00002d0ab8d9/file",
             guarded(Page::File(disk())),
         ),
-    ])
-    .await;
+    ];
+    let server = FileServer::start(pages.into_iter().chain(more)).await;
     let glance = Glance::new(Arc::new(Login(server.url("/").into())), hasty());
     (server, Rig::with(hasty(), Some(glance)))
 }
@@ -85,6 +93,8 @@ async fn an_image_of_glance_is_fetched_and_checked_by_what_glance_says_of_it() {
             "checksum is invalid or does not match",
         ),
         ("disk_format", json!("qcow2"), "in the format raw"),
+        ("img_type", json!("partition"), "root_gb"),
+        ("kernel_id", json!(IMAGE), "root_gb"),
         ("os_hash_algo", json!("blake2b"), "md5 "),
     ] {
         let mut record = record();
@@ -118,14 +128,77 @@ async fn a_machine_gets_images_of_its_own_projects_only() {
         record["visibility"] = visibility.into();
         record["owner"] = owner.into();
         let (_server, rig) = with(record).await;
-        let wish = ImageWish::Glance(IMAGE);
-        let image = rig.images.prepare(&wish, machine_of);
+        let mut node = node(&json!({ "image_source": IMAGE }));
+        node.owner = machine_of.first().map(|&project| project.into());
+        node.lessee = machine_of.get(1).map(|&project| project.into());
+        let image = rig.images.prepare(&node);
         let what = format!("{visibility} image of {owner} for {machine_of:?}");
         match image.await {
             Ok(_) => assert!(may, "{what}"),
             Err(error) => assert!(!may && matches!(error, ImageError::Glance { .. }), "{what}"),
         }
     }
+}
+
+#[tokio::test]
+async fn a_name_means_the_one_image_that_is_no_strangers() {
+    let image = |visibility: &str, owner: &str| {
+        let mut record = record();
+        record["visibility"] = visibility.into();
+        record["owner"] = owner.into();
+        record
+    };
+    let (public, private) = (&image("public", OURS), &image("private", THEIRS));
+    for (listing, lessee, refusal) in [
+        (json!({ "images": [private, public] }), None, None),
+        (json!({ "images": [private] }), Some(THEIRS), None),
+        (
+            json!({ "images": [private, record()] }),
+            Some(FRIENDS),
+            None,
+        ),
+        (
+            json!({ "images": [private, public] }),
+            Some(THEIRS),
+            Some("2 images have this name"),
+        ),
+        (
+            json!({ "images": [private, image("community", THEIRS)] }),
+            None,
+            Some("no active image"),
+        ),
+        (
+            json!({ "images": [public], "next": "/" }),
+            None,
+            Some("too many"),
+        ),
+        (json!({ "images": [{}] }), None, Some("makes no sense")),
+    ] {
+        let page = Box::new(Page::File(listing.to_string().into()));
+        let (server, rig) =
+            with_pages(record(), [("/v2/images", Page::Guarded("new", page))]).await;
+        let mut node = node(&json!({ "image_source": "os: a&b" }));
+        node.lessee = lessee.map(Into::into);
+        let image = rig.images.prepare(&node).await;
+        match refusal {
+            None => assert_eq!(image.unwrap().sha256(), sha256(&disk())),
+            Some(words) => refused(image, words),
+        }
+        assert!(server.seen()[0].contains("?name=eq:os%3A%20a%26b&"));
+    }
+}
+
+#[tokio::test]
+async fn an_image_arrives_although_its_token_ends_during_the_transfer() {
+    let file = Page::Changing(vec![
+        Page::Breaking(disk(), 1000),
+        Page::Busy(401, 0),
+        Page::File(disk()),
+    ]);
+    let path = "/v2/images/00000000-0000-0000-0000-00002d0ab8d9/file";
+    let (_server, rig) = with_pages(record(), [(path, file)]).await;
+    let image = rig.prepare(json!({ "image_source": IMAGE })).await.unwrap();
+    assert_eq!(image.sha256(), sha256(&disk()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,11 +6,14 @@
 )]
 
 mod agent;
+mod drives;
 mod fake_agent;
 mod file_server;
 mod glance;
 mod images;
+mod kinds;
 mod real_agent;
+mod registry;
 mod rig;
 mod served;
 mod switches;

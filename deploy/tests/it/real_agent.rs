@@ -4,7 +4,7 @@
 //! and `tests/agent/one_disk.py` names the file. Without root or without the agent the test says so and does nothing.
 
 use super::images::disk;
-use super::rig::{NODE, Rig, hasty};
+use super::rig::{Ended, NODE, Rig, hasty, object, sh};
 use baton_deploy::agent::{
     Agent, AgentClient, AgentOptions, AgentTrouble, Command as Ask, CommandReport, CommandState,
     NodeDocument, WriteImage,
@@ -14,7 +14,7 @@ use baton_deploy::config_drive::ConfigDrive;
 use baton_deploy::serve::{Attempt, Files, Item};
 use baton_deploy::web::WebOptions;
 use baton_model::json::Json;
-use baton_model::machine::Flow;
+use baton_model::machine::{BootMode, Flow};
 use baton_model::secret::Secret;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
@@ -24,9 +24,10 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::io::Read as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -85,15 +86,6 @@ fn a_real_agent_writes_what_is_served() {
     );
 }
 
-struct Ended(Child);
-
-impl Drop for Ended {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
-}
-
 /// Starts the agent with `disk` as its only disk.
 fn start_agent(dir: &Path, disk: &str) -> Ended {
     let info = dir.join("one_disk-1.dist-info");
@@ -115,9 +107,12 @@ fn start_agent(dir: &Path, disk: &str) -> Ended {
          image_download_connection_retries = 0\n"
     );
     std::fs::write(dir.join("agent.conf"), config).unwrap();
+    let mut path = OsString::from(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/agent:"));
+    path.extend(std::env::var_os("PATH"));
     let agent = Command::new("ironic-python-agent")
         .arg("--config-file")
         .arg(dir.join("agent.conf"))
+        .env("PATH", path)
         .env("PYTHONPATH", dir)
         .env("BATON_DISK", disk)
         .stdout(Stdio::null())
@@ -155,8 +150,7 @@ async fn api_answer(
             json!({ "default_version": { "id": "v1", "min_version": "1.1", "version": "1.115" } }),
         )
     } else if path == "/v1/lookup" {
-        let config =
-            json!({ "heartbeat_timeout": 300, "agent_token": TOKEN, "agent_token_required": true });
+        let config = json!({ "heartbeat_timeout": 300, "agent_token": TOKEN, "agent_token_required": true, "enable_bios_bootloader_install": true });
         (
             200,
             json!({ "node": { "uuid": NODE.to_string(), "properties": {} }, "config": config }),
@@ -170,10 +164,6 @@ async fn api_answer(
     let mut response = Response::new(Full::new(Bytes::from(answer.to_string())));
     *response.status_mut() = status.try_into().unwrap();
     Ok(response)
-}
-
-fn object(value: &Value) -> Json {
-    Json::from_map(value.as_object().unwrap())
 }
 
 /// The steps of this flow in the table by which the simulated agent answers: interface, name, priority, and whether a user may
@@ -241,6 +231,78 @@ async fn check_failures(
     client.run(agent, &write("", other)).await.unwrap();
     let state = newest(client, agent).await.state;
     assert_eq!(state, CommandState::VersionMismatch);
+}
+
+/// A partition image is deployed as Nova describes it, made bootable, and rebuilt around its ephemeral partition.
+async fn check_partition_image(
+    rig: &Rig,
+    client: &AgentClient,
+    agent: &Agent,
+    device: &str,
+    attempt: &Attempt,
+    files: &str,
+) {
+    let dir = rig.dir.path();
+    let shell = |script: &str| String::from_utf8(sh(dir, script)).unwrap();
+    shell(include_str!("../agent/root.sh"));
+    let run = async |command: Ask| {
+        client.run(agent, &command).await.unwrap();
+        let done = newest(client, agent).await;
+        assert!(matches!(done.state, CommandState::Succeeded(_)), "{done:?}");
+        done
+    };
+    let mut ephemeral = BTreeSet::new();
+    for preserve in ["False", "True"] {
+        let info = json!({
+            "image_source": format!("file://{}/root.img", dir.display()), "image_type": "partition", "deploy_boot_mode": "bios",
+            "root_gb": "2", "swap_mb": "16", "ephemeral_gb": "1", "preserve_ephemeral": preserve,
+        });
+        let image = rig.prepare(info.clone()).await.unwrap();
+        let address = |item| format!("{files}{}", Files::path(attempt, item, Some(&image))).into();
+        let write = WriteImage {
+            id: "root".into(),
+            url: address(Item::Image),
+            disk_format: image.disk_format(),
+            sha256: image.sha256().into(),
+            config_drive: Some(address(Item::ConfigDrive)),
+            layout: image.layout().cloned(),
+        };
+        let node = object(&json!({ "uuid": NODE, "properties": {}, "instance_info": info }));
+        let document = NodeDocument {
+            node,
+            ports: Vec::new(),
+        };
+        let kind = Flow::Deploy;
+        let listed = run(Ask::GetSteps {
+            kind,
+            document: document.clone(),
+        })
+        .await;
+        let version = listed.steps(kind).unwrap().version;
+        let step = object(
+            &json!({ "interface": "deploy", "step": "write_image", "args": write.args("node") }),
+        );
+        run(Ask::ExecuteStep {
+            kind,
+            step,
+            version,
+            document,
+        })
+        .await;
+        let labels = shell(&format!("blkid -p -s LABEL -o value {device}p?"));
+        assert_eq!(labels, "ephemeral0\nswap1\nconfig-2\nroot\n");
+        ephemeral.insert(shell(&format!("blkid -p -s UUID {device}p1")));
+    }
+    assert_eq!(ephemeral.len(), 1, "the same file system");
+    let sizes = shell(&format!("lsblk -nro SIZE {device}p[124]"));
+    assert_eq!(sizes, "1G\n16M\n2G\n");
+    let mut uuids = run(Ask::GetPartitionUuids).await.partition_uuids().unwrap();
+    let install = Ask::boot_partitions(&uuids, BootMode::Bios).unwrap();
+    run(install.unwrap()).await;
+    uuids.remove("root uuid");
+    assert!(Ask::boot_partitions(&uuids, BootMode::Bios).is_err());
+    let calls = shell(&format!("debugfs -R 'cat /calls' {device}p4"));
+    assert!(calls.contains(&format!("grub-install {device}")), "{calls}");
 }
 
 async fn newest(client: &AgentClient, agent: &Agent) -> CommandReport {
@@ -313,7 +375,7 @@ async fn deploy(rig: Rig, device: String) {
     };
     let image_path = Files::path(&attempt, Item::Image, Some(&image));
     let drive_path = Files::path(&attempt, Item::ConfigDrive, None);
-    let serving = rig.serve("10.9.9.1:0", attempt).await;
+    let serving = rig.serve("10.9.9.1:0", attempt.clone()).await;
 
     let mut heartbeats = api().await;
     let _process = start_agent(rig.dir.path(), &device);
@@ -357,6 +419,7 @@ async fn deploy(rig: Rig, device: String) {
 
     let write = WriteImage {
         id: "a.raw".into(),
+        layout: None,
         url: format!("http://{}{image_path}", serving.address).into(),
         disk_format: image.disk_format(),
         sha256: image.sha256().into(),
@@ -374,6 +437,7 @@ async fn deploy(rig: Rig, device: String) {
     let ask = |url: &str, version: Json| {
         let write = WriteImage {
             id: "b.raw".into(),
+            layout: None,
             url: url.into(),
             disk_format: "raw",
             sha256: "0".repeat(64).into(),
@@ -437,7 +501,7 @@ async fn deploy(rig: Rig, device: String) {
             .await
             .unwrap()
             .partition_uuids()
-            .is_some()
+            .is_some_and(|uuids| Ask::boot_partitions(&uuids, BootMode::Uefi) == Ok(None))
     );
     assert!(matches!(
         client.run(&agent, &Ask::Sync).await.unwrap().state,
@@ -450,6 +514,8 @@ async fn deploy(rig: Rig, device: String) {
         .system_logs()
         .unwrap();
     assert!(logs.starts_with(b"\x1f\x8b"));
+    let files = format!("http://{}", serving.address);
+    check_partition_image(&rig, &client, &agent, &device, &attempt, &files).await;
     let stranger = Agent {
         token: Secret::new("wrong".into()),
         ..agent.clone()

@@ -1,13 +1,15 @@
 //! A conductor's side without a cluster: stores in a folder of their own, and attempts that tests write down.
 
+use baton_config::sections::OciSection;
 use baton_deploy::boot::{Boots, LoaderPaths, Loaders};
-use baton_deploy::image::{Glance, Image, ImageError, ImageRules, ImageWish, Images};
+use baton_deploy::image::{Glance, Image, ImageError, ImageRules, Images, Registries};
 use baton_deploy::serve::{Attempt, Attempts, Fetch, Files};
 use baton_deploy::store::{Store, StoreOptions};
 use baton_deploy::web::{Reach, Web, WebOptions};
 use baton_model::env::{Clock, Mono};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
+use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use data_encoding::HEXLOWER;
 use hyper::service::service_fn;
@@ -15,6 +17,8 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Child, Command};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -26,7 +30,7 @@ use uuid::Uuid;
 pub(crate) const NODE: NodeId = NodeId(Uuid::from_u128(7));
 
 /// A clock that stands.
-struct Noon;
+pub(crate) struct Noon;
 
 impl Clock for Noon {
     fn now(&self) -> Mono {
@@ -66,6 +70,15 @@ impl Rig {
 
     /// The same, with Glance.
     pub(crate) fn with(web: WebOptions, glance: Option<Glance>) -> Self {
+        Self::with_registries(web, glance, &OciSection::default())
+    }
+
+    pub(crate) fn with_registries(
+        web: WebOptions,
+        glance: Option<Glance>,
+        oci: &OciSection,
+    ) -> Self {
+        let registries = Registries::new(oci, web.clone()).unwrap();
         let dir = tempfile::tempdir().unwrap();
         let options = StoreOptions {
             reserve: 0,
@@ -78,7 +91,7 @@ impl Rig {
             ..ImageRules::default()
         };
         let web = Web::new(web);
-        let images = Images::new(web.clone(), glance, Arc::clone(&store), rules);
+        let images = Images::new(web.clone(), glance, registries, Arc::clone(&store), rules);
         Self {
             web,
             images,
@@ -89,9 +102,7 @@ impl Rig {
 
     /// Prepares the image of this `instance_info`.
     pub(crate) async fn prepare(&self, info: Value) -> Result<Image, ImageError> {
-        let info = Json::from_map(info.as_object().unwrap());
-        let wish = ImageWish::read(NODE, &info, &ImageRules::default()).unwrap();
-        self.images.prepare(&wish, &[]).await
+        self.images.prepare(&node(&info)).await
     }
 
     /// Serves one attempt on a port of this machine.
@@ -173,6 +184,44 @@ impl Attempts for One {
     fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>> {
         let found = macs.iter().any(|mac| **mac == *"52:54:00:00:00:01");
         Box::pin(async move { found.then(|| self.0.clone()) })
+    }
+}
+
+pub(crate) fn object(value: &Value) -> Json {
+    Json::from_map(value.as_object().unwrap())
+}
+
+/// A node with this `instance_info`.
+pub(crate) fn node(info: &Value) -> NodeRecord {
+    let mut node = NodeRecord::new(NODE, "redfish".into(), WallMs(0));
+    node.instance_info = object(info);
+    node
+}
+
+#[track_caller]
+pub(crate) fn refused(image: Result<Image, ImageError>, words: &str) {
+    let error = image.unwrap_err().to_string();
+    assert!(error.contains(words), "{words}: {error}");
+}
+
+/// What a script prints that must succeed.
+pub(crate) fn sh(dir: &Path, script: &str) -> Vec<u8> {
+    let output = Command::new("sh")
+        .args(["-c", script])
+        .current_dir(dir)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
+    output.stdout
+}
+
+/// A program that ends with the test.
+pub(crate) struct Ended(pub(crate) Child);
+
+impl Drop for Ended {
+    fn drop(&mut self) {
+        drop(self.0.kill());
+        drop(self.0.wait());
     }
 }
 

@@ -262,7 +262,7 @@ fn image(node: &NodeRecord, provided: Provided) -> Validation {
             return Validation::Bad(text.into());
         }
         Some(source)
-            if source.starts_with("http")
+            if (source.starts_with("http://") || source.starts_with("https://"))
                 && !has("image_checksum")
                 && !(has("image_os_hash_algo") && has("image_os_hash_value")) =>
         {

@@ -16,8 +16,12 @@ pub trait Agents: Send + Sync {
     ) -> BoxFuture<'static, Result<Answer, AgentFailure>>;
 }
 
-/// Judges config drives.
+/// Takes config drives from users.
 pub trait Drives: Send + Sync {
     /// Whether a machine could get this config drive, as its user hands it in. The error is for him. Ends within a second.
     fn check(&self, drive: Value) -> BoxFuture<'static, Result<(), Box<str>>>;
+
+    /// What the record of `node` gets for a drive that was checked: the drive, or its address in an object store. Another attempt may
+    /// succeed after an error. Ends within a minute.
+    fn keep(&self, node: Arc<NodeRecord>, drive: Value) -> BoxFuture<'_, Result<Value, Box<str>>>;
 }

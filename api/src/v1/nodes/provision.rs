@@ -75,6 +75,12 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
         let hash = hash(&password, &*cluster.env.entropy)?;
         arguments.insert(HASHED_PASSWORD.to_owned(), hash.into());
     }
+    if let Some(drive) = arguments.get_mut("configdrive") {
+        let kept = cluster.drives.keep(node.clone(), drive.take()).await;
+        *drive = kept.map_err(|reason| {
+            ApiError::unavailable(format!("The config drive could not be stored: {reason}"), 1)
+        })?;
+    }
     let work = NodeRequest::Provision {
         verb,
         arguments: Json::from_map(&arguments),

@@ -1,0 +1,95 @@
+//! [`Manifest`]: what a registry says of an image, and which of its variants suits a machine (OCI Image Format 1.1).
+
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The kinds that are asked for.
+pub(super) const MEDIA_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
+    application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
+
+/// The values of the annotation `disktype` that Ironic takes, the preferred one first. `qemu` is qcow2, `applehv` is raw.
+const DISK_TYPES: [&str; 4] = ["qcow2", "qemu", "raw", "applehv"];
+
+/// An index, which has `manifests`, or the manifest of one image, which has `layers`.
+#[derive(Deserialize)]
+pub(super) struct Manifest {
+    pub(super) manifests: Option<Vec<Descriptor>>,
+    #[serde(default)]
+    pub(super) layers: Vec<Descriptor>,
+}
+
+/// Points to a manifest or a file.
+#[derive(Deserialize)]
+pub(super) struct Descriptor {
+    pub(super) digest: Box<str>,
+    platform: Option<Platform>,
+    annotations: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Deserialize)]
+struct Platform {
+    #[serde(default)]
+    architecture: Box<str>,
+}
+
+impl Descriptor {
+    fn architecture(&self) -> Option<&str> {
+        Some(as_linux(&self.platform.as_ref()?.architecture)).filter(|name| !name.is_empty())
+    }
+
+    /// Lower is better; `None` for disks of other kinds. Without the annotation it may be a disk or a container.
+    fn rank(&self) -> Option<usize> {
+        match self
+            .annotations
+            .as_ref()
+            .and_then(|all| all.get("disktype"))
+        {
+            Some(kind) => DISK_TYPES.iter().position(|known| known == kind),
+            None => Some(DISK_TYPES.len()),
+        }
+    }
+}
+
+/// Registries have the names of Go and of Linux side by side.
+fn as_linux(architecture: &str) -> &str {
+    match architecture {
+        "amd64" => "x86_64",
+        "arm64" => "aarch64",
+        other => other,
+    }
+}
+
+/// The entry of an index for a machine with this `cpu_arch`.
+pub(super) fn choose<'a>(
+    entries: &'a [Descriptor],
+    cpu_arch: Option<&str>,
+) -> Result<&'a Descriptor, String> {
+    // Attestations have the architecture `unknown`.
+    let disks = entries
+        .iter()
+        .filter(|one| one.rank().is_some() && one.architecture() != Some("unknown"));
+    let offered: BTreeSet<&str> = disks.clone().filter_map(Descriptor::architecture).collect();
+    let list = Vec::from_iter(offered.iter().copied()).join(", ");
+    let wanted = cpu_arch.map(as_linux);
+    if wanted.is_none() && offered.len() > 1 {
+        return Err(format!(
+            "it has disks for {list}; set cpu_arch in the properties of the node"
+        ));
+    }
+    let fitting = disks.filter(|one| {
+        one.architecture()
+            .zip(wanted)
+            .is_none_or(|(its, wanted)| its == wanted)
+    });
+    fitting
+        .min_by_key(|one| one.rank())
+        .ok_or_else(|| match wanted {
+            Some(wanted) if !offered.is_empty() => {
+                format!("it has no disk for {wanted}, only for {list}")
+            }
+            _ => format!(
+                "it has no disk whose disktype is one of {}",
+                DISK_TYPES.join(", ")
+            ),
+        })
+}

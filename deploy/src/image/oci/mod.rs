@@ -1,0 +1,177 @@
+//! [`Registries`]: disk images that are artifacts in container registries (OCI Distribution 1.1).
+//!
+//! A reference leads to one file, whose digest is its checksum; from there on it is an image like any other. The registry is asked at
+//! each deployment, also for a file that is in the store: tags move, and logins end.
+
+mod login;
+mod manifest;
+mod reference;
+
+pub(crate) use reference::Reference;
+
+use super::checksum::{Checksum, Digester};
+use super::error::ImageError;
+use crate::net::printable;
+use crate::web::{Web, WebAddress, WebError, WebOptions};
+use baton_config::sections::OciSection;
+use baton_config::tls;
+use baton_model::causes::with_causes;
+use baton_model::node::record::NodeRecord;
+use login::Login;
+use manifest::{MEDIA_TYPES, Manifest};
+use reference::digest;
+use serde_json::Value;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Largest manifest that registries have to take.
+const MANIFEST_BYTES_MAX: usize = 4 << 20;
+/// Manifests on the way to a file: an index may list indexes, which is rare already.
+const DEPTH_MAX: usize = 3;
+/// Longest reason in an error. It may quote a registry, and goes into the record of the node.
+const REASON_CHARS_MAX: usize = 600;
+
+/// The client of all registries.
+#[derive(Clone)]
+pub struct Registries {
+    web: Web,
+    options: Arc<OciSection>,
+}
+
+/// The file of an image.
+pub(super) struct Blob {
+    /// The client that the registry lets in.
+    pub(super) web: Web,
+    pub(super) address: WebAddress,
+    pub(super) checksum: Checksum,
+}
+
+impl Registries {
+    /// A client. `web` are the options for image servers.
+    ///
+    /// # Errors
+    /// The CA certificates cannot be read.
+    pub fn new(options: &OciSection, web: WebOptions) -> Result<Self, String> {
+        let trust = match options.verify_ca.to_ascii_lowercase().parse::<bool>() {
+            Ok(verifies) => tls::client(None, !verifies),
+            Err(_) => tls::client(Some(Path::new(&options.verify_ca)), false),
+        };
+        let trust = trust.map_err(|error| format!("[oci]verify_ca: {}", with_causes(&error)))?;
+        let tls = Some(Arc::new(trust.with_no_client_auth()));
+        Ok(Self {
+            web: Web::new(WebOptions { tls, ..web }).with_header("accept", MEDIA_TYPES),
+            options: Arc::new(options.clone()),
+        })
+    }
+
+    /// Looks an image up for the machine of `node`.
+    pub(super) async fn find(
+        &self,
+        image: &Reference,
+        node: &NodeRecord,
+    ) -> Result<Blob, ImageError> {
+        self.walk(image, node)
+            .await
+            .map_err(|reason| ImageError::Registry {
+                image: image.to_string().into(),
+                reason: printable(&reason, REASON_CHARS_MAX).into(),
+            })
+    }
+
+    async fn walk(&self, image: &Reference, node: &NodeRecord) -> Result<Blob, String> {
+        const NO_DIGEST: &str = "its manifest has a digest that is neither SHA-256 nor SHA-512";
+        let properties = node.properties.to_map();
+        let cpu_arch = properties.get("cpu_arch").and_then(Value::as_str);
+        let mut session = Session {
+            web: self.web.clone(),
+            scheme: "https",
+        };
+        let mut version = image.version.clone();
+        for _ in 0..DEPTH_MAX {
+            let manifest = self.manifest(&mut session, image, &version, node).await?;
+            if let Some(entries) = &manifest.manifests {
+                version.clone_from(&manifest::choose(entries, cpu_arch)?.digest);
+                digest(&version).ok_or(NO_DIGEST)?;
+                continue;
+            }
+            let [layer] = &manifest.layers[..] else {
+                let count = manifest.layers.len();
+                return Err(format!(
+                    "it has {count} layers, and a disk image has one; containers (bootc) are not supported"
+                ));
+            };
+            let checksum = digest(&layer.digest).ok_or(NO_DIGEST)?;
+            let address = image.address(session.scheme, "blobs", &layer.digest);
+            return Ok(Blob {
+                web: session.web,
+                address,
+                checksum,
+            });
+        }
+        Err("its index leads only to further indexes".to_owned())
+    }
+
+    /// Reads a manifest, and logs in if the registry asks for it.
+    async fn manifest(
+        &self,
+        session: &mut Session,
+        image: &Reference,
+        version: &str,
+        node: &NodeRecord,
+    ) -> Result<Manifest, String> {
+        let mut has_logged_in = false;
+        let text = loop {
+            let address = image.address(session.scheme, "manifests", version);
+            let may_fall_back = self.options.permit_fallback_to_http_transport && address.has_tls();
+            match session.web.read(&address, MANIFEST_BYTES_MAX).await {
+                Ok(text) => break text,
+                Err(error) if error.is_tls && may_fall_back => session.scheme = "http",
+                Err(WebError {
+                    challenge: Some(challenge),
+                    ..
+                }) if !has_logged_in => {
+                    let login = match (Login::of_node(node), &self.options.authentication_config) {
+                        (None, Some(path)) => Login::of_file(path, &image.host).await?,
+                        (login, _) => login,
+                    };
+                    session.web =
+                        login::answer(&self.web, &address, &challenge, image, login).await?;
+                    has_logged_in = true;
+                }
+                Err(error) => return Err(explain(&error)),
+            }
+        };
+        if let Some(expected) = digest(version) {
+            let mut found = Digester::new(expected.algorithm);
+            found.update(&text);
+            if found.finish() != expected {
+                return Err(format!(
+                    "the registry sends another manifest than {version}"
+                ));
+            }
+        }
+        serde_json::from_slice(&text)
+            .map_err(|error| format!("its manifest cannot be read: {error}"))
+    }
+}
+
+/// How a registry has answered so far.
+struct Session {
+    web: Web,
+    scheme: &'static str,
+}
+
+fn explain(error: &WebError) -> String {
+    match error.status {
+        Some(401 | 403) => {
+            "the registry refuses access; check the name of the repository, and image_pull_secret"
+                .to_owned()
+        }
+        Some(404) => "the registry has no such repository, tag or digest".to_owned(),
+        _ if error.is_tls => format!(
+            "{}; see verify_ca and permit_fallback_to_http_transport in [oci]",
+            error.reason
+        ),
+        _ => error.reason.to_string(),
+    }
+}

@@ -1,0 +1,97 @@
+//! [`Swift`]: a container in OpenStack's object store (Object Storage API v1, and its middleware `tempurl`).
+
+use super::signing::sign;
+use crate::net::escape;
+use crate::web::{Web, WebAddress};
+use baton_model::port::service::Service;
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use hyper::{HeaderMap, Method, StatusCode};
+use percent_encoding::percent_decode_str;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(super) struct Swift {
+    pub(super) service: Arc<dyn Service>,
+    pub(super) web: Web,
+    pub(super) container: Box<str>,
+}
+
+impl Swift {
+    /// Stores an object, which Swift deletes after `lifetime` unless that is zero.
+    pub(super) async fn put(
+        &self,
+        name: &str,
+        content: Bytes,
+        lifetime: Duration,
+    ) -> Result<(), String> {
+        // Each time, since somebody may have deleted the container. One that exists stays as it is.
+        self.send(&self.web, Method::PUT, &[&self.container], Bytes::new())
+            .await?;
+        let web = match lifetime.as_secs() {
+            0 => self.web.clone(),
+            seconds => self.web.with_header("x-delete-after", &seconds.to_string()),
+        };
+        self.send(&web, Method::PUT, &[&self.container, name], content)
+            .await
+            .map(drop)
+    }
+
+    /// The address at which an object can be read without a login, until this second of Unix time.
+    pub(super) async fn temp_url(&self, name: &str, until: i64) -> Result<WebAddress, String> {
+        let (account, head) = self
+            .send(&self.web, Method::HEAD, &[], Bytes::new())
+            .await?;
+        let key = head
+            .get("x-account-meta-temp-url-key")
+            .or_else(|| head.get("x-account-meta-temp-url-key-2"));
+        let key = key.ok_or(
+            "the account in Swift has no key for temporary URLs; set one with `openstack object store account set --property \
+             Temp-URL-Key=...`",
+        )?;
+        let object = below(account.expose(), &[&self.container, name])?;
+        let path = object.path();
+        // Swift does not see what a proxy has before the version.
+        let path = percent_decode_str(&path[path.find("/v1/").unwrap_or(0)..]).decode_utf8_lossy();
+        let signature = HEXLOWER.encode(&sign(key.as_bytes(), &format!("GET\n{until}\n{path}")));
+        Ok(WebAddress::parse(&format!(
+            "{object}?temp_url_sig={signature}&temp_url_expires={until}"
+        ))?)
+    }
+
+    /// A request that must succeed, with a second token if the first has ended before its time.
+    async fn send(
+        &self,
+        web: &Web,
+        method: Method,
+        path: &[&str],
+        content: Bytes,
+    ) -> Result<(WebAddress, HeaderMap), String> {
+        let mut refused = None;
+        loop {
+            let access = self.service.access(refused.clone()).await;
+            let access = access
+                .map_err(|error| format!("no login at Swift; check [swift] and [nova]: {error}"))?;
+            let address = below(&access.url, path)?;
+            let answer = web
+                .with_access(&access)
+                .send(method.clone(), &address, content.clone())
+                .await?;
+            match answer.response.status() {
+                StatusCode::UNAUTHORIZED if refused.is_none() => refused = Some(access),
+                status if status.is_success() => {
+                    return Ok((address, answer.response.headers().clone()));
+                }
+                status => return Err(format!("{address} answers HTTP {status}; check [swift]")),
+            }
+        }
+    }
+}
+
+fn below(account: &str, path: &[&str]) -> Result<WebAddress, String> {
+    let account = account.trim_end_matches('/').to_owned();
+    let url = path
+        .iter()
+        .fold(account, |url, part| url + "/" + &escape(part));
+    WebAddress::parse(&url).map_err(|reason| format!("the address of Swift is of no use: {reason}"))
+}

@@ -1,0 +1,213 @@
+//! Config drives and logs of agents in the real Swift, by its own API and by that of S3.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use crate::deploy::{machine, reaches};
+use crate::support::{Client, Dev, Running, eventually};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use serde_json::json;
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+const DRIVES: &str = "ironic_configdrive_container";
+const LOGS: &str = "ironic_deploy_logs_container";
+
+struct Swift {
+    _process: Running,
+    url: String,
+    token: String,
+    certificate: String,
+    _dir: TempDir,
+}
+
+impl Swift {
+    fn start() -> Self {
+        let (root, dir) = (
+            Path::new(env!("CARGO_MANIFEST_DIR")),
+            tempfile::tempdir().unwrap(),
+        );
+        let mut python = Command::new(root.join(".venv/bin/python"));
+        python
+            .arg(root.join("tests/it/run_swift.py"))
+            .arg(dir.path());
+        let mut process = Running(python.stdout(Stdio::piped()).spawn().unwrap());
+        let line = BufReader::new(process.0.stdout.take().unwrap())
+            .lines()
+            .next();
+        let line = line
+            .expect("Swift does not start: run scripts/setup")
+            .unwrap();
+        let (url, token) = line.split_once(' ').unwrap();
+        Self {
+            _process: process,
+            url: url.to_owned(),
+            token: token.to_owned(),
+            certificate: dir.path().join("cert.pem").display().to_string(),
+            _dir: dir,
+        }
+    }
+
+    /// A request below the account that must succeed.
+    fn curl(&self, path: &str, arguments: &[&str]) -> String {
+        let output = Command::new("curl")
+            .args(["-fsS", "--noproxy", "*", "--cacert", &self.certificate])
+            .arg(format!("-HX-Auth-Token: {}", self.token))
+            .arg(format!("{}/v1/AUTH_test/{path}", self.url))
+            .args(arguments)
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{path}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// The paths of the objects in a container.
+    fn list(&self, container: &str) -> Vec<String> {
+        self.curl(container, &[])
+            .lines()
+            .map(|name| format!("{container}/{name}"))
+            .collect()
+    }
+}
+
+/// A conductor that keeps drives and logs in a store, and a machine of it.
+struct Site {
+    dev: Dev,
+    client: Client,
+    node: String,
+    /// A file with a config drive that no record could hold.
+    drive: String,
+    data: TempDir,
+}
+
+impl Site {
+    fn start(options: &[(&str, &str)]) -> Self {
+        let data = tempfile::tempdir().unwrap();
+        let mut dev = Dev::start_with(2, data.path(), &["--conductors", "1", "--step-delay", "50"]);
+        let always = [
+            ("BATON__DEPLOY__CONFIGDRIVE_USE_OBJECT_STORE", "true"),
+            ("BATON__AGENT__DEPLOY_LOGS_COLLECT", "always"),
+        ];
+        let options: Vec<_> = options
+            .iter()
+            .chain(&always)
+            .map(|(key, value)| (*key, Path::new(value)))
+            .collect();
+        let command = dev.terminate(1);
+        dev.restart_with(&command, &options);
+        eventually("the conductor", || dev.nodes(1).pop_first());
+        let mut client = Client::start(&dev, 1);
+        let node = machine(&dev, &mut client, "redfish");
+        let mut random = StdRng::seed_from_u64(1);
+        let noise: Vec<u64> = (0..60_000).map(|_| random.next_u64()).collect();
+        let drive = data.path().join("drive.json").display().to_string();
+        std::fs::write(&drive, json!({ "user_data": noise }).to_string()).unwrap();
+        Self {
+            dev,
+            client,
+            node,
+            drive,
+            data,
+        }
+    }
+
+    fn is_refused(&self, words: &str) {
+        // Not with the client, which would try again for ten seconds.
+        let url = format!(
+            "http://127.0.0.1:{}/v1/nodes/{}/states/provision",
+            self.dev.api(1),
+            self.node
+        );
+        let output = Command::new("curl")
+            .args([
+                "-si",
+                "--noproxy",
+                "*",
+                "-XPUT",
+                "-HX-OpenStack-Ironic-API-Version: latest",
+                &url,
+            ])
+            .args([
+                "--json",
+                r#"{"target": "active", "configdrive": {"user_data": "x"}}"#,
+            ])
+            .output();
+        let answer = String::from_utf8(output.unwrap().stdout).unwrap();
+        assert!(
+            answer.starts_with("HTTP/1.1 503") && answer.contains(words),
+            "{answer}"
+        );
+    }
+
+    fn deploys(&mut self) {
+        self.client
+            .run(&["node", "deploy", &self.node, "--config-drive", &self.drive]);
+        reaches(&self.dev, 1, &self.node, "active");
+    }
+}
+
+#[test]
+fn swift_keeps_drives_and_logs_until_they_expire() {
+    let swift = Swift::start();
+    let mut site = Site::start(&[
+        ("BATON__AGENT__DEPLOY_LOGS_STORAGE_BACKEND", "swift"),
+        ("BATON__SWIFT__AUTH_URL", &format!("{}/v3", swift.url)),
+        ("BATON__SWIFT__USER_ID", "tester"),
+        ("BATON__SWIFT__PASSWORD", "testing"),
+        ("BATON__SWIFT__PROJECT_ID", "test"),
+        ("BATON__SWIFT__CAFILE", &swift.certificate),
+    ]);
+    site.is_refused("no key for temporary URLs");
+    swift.curl("", &["-XPOST", "-HX-Account-Meta-Temp-URL-Key: key"]);
+    site.deploys();
+    let (drive, log) = (&swift.list(DRIVES)[0], &swift.list(LOGS)[0]);
+    assert!(swift.curl(drive, &[]).len() > 1 << 20);
+    for object in [drive, log] {
+        assert!(swift.curl(object, &["-I"]).contains("X-Delete-At"));
+    }
+
+    // A rebuild whose drive is gone leaves the machine alone.
+    swift.curl(drive, &["-XDELETE"]);
+    site.client.run(&["node", "rebuild", &site.node]);
+    let node = reaches(&site.dev, 1, &site.node, "deploy failed");
+    assert!(node["last_error"].to_string().contains("send it again"));
+    assert_eq!(site.dev.machine(&site.node)["power"], "on");
+    assert!(!format!("{node}{}", site.dev.logs()).contains("temp_url_sig"));
+
+    // Without the store, logs stay on the conductor.
+    drop(swift);
+    site.is_refused("Connection refused");
+    site.client.run(&[
+        "node",
+        "unset",
+        &site.node,
+        "--instance-info",
+        "configdrive",
+    ]);
+    site.client.run(&["node", "deploy", &site.node]);
+    reaches(&site.dev, 1, &site.node, "active");
+    let local = site.data.path().join("conductor-1/agent-logs");
+    assert_eq!(std::fs::read_dir(local).unwrap().count(), 1);
+}
+
+#[test]
+fn an_s3_bucket_keeps_drives_and_logs() {
+    let swift = Swift::start();
+    let mut site = Site::start(&[
+        ("BATON__AGENT__DEPLOY_LOGS_STORAGE_BACKEND", "s3"),
+        ("BATON__AGENT__DEPLOY_LOGS_SWIFT_CONTAINER", "logs/rack 1+ä"),
+        ("BATON__S3__BUCKET_URL", &format!("{}/baton", swift.url)),
+        ("BATON__S3__ACCESS_KEY_ID", "test:tester"),
+        ("BATON__S3__SECRET_ACCESS_KEY", "testing"),
+        ("BATON__S3__CAFILE", &swift.certificate),
+    ]);
+    site.is_refused("NoSuchBucket");
+    swift.curl("baton", &["-XPUT"]);
+    site.deploys();
+    let [drive, log] = swift.list("baton").try_into().unwrap();
+    assert!(drive.contains(DRIVES) && swift.curl(&drive, &[]).len() > 1 << 20);
+    assert!(log.starts_with("baton/logs/rack 1+ä/"), "{log}");
+    assert!(!site.dev.logs().contains("X-Amz-Signature"));
+}
