@@ -5,7 +5,8 @@
 use crate::config::Config;
 use crate::option::raw::Raw;
 use crate::sections::{
-    CinderSection, CleaningStepSource, GlanceSection, Login, LogsBackend, NeutronSection, SwiftSection,
+    CinderSection, CleaningStepSource, GlanceSection, Login, LogsBackend, NeutronSection,
+    SwiftSection,
 };
 use baton_model::hardware::{Enabled, Provided, Slot};
 use baton_model::node::core::{BootTries, Knobs, Limits, RandomDelay, WaitLimits};

@@ -197,7 +197,9 @@ impl Deployments {
             files,
             drives,
             logs: Logs::new(config, env.clock.clone(), services.swift)?,
-            neutron: services.neutron.map(|service| Neutron::new(service, config)),
+            neutron: services
+                .neutron
+                .map(|service| Neutron::new(service, config)),
             switches: Switches::open(&config.ironic_networking)?,
             runtime,
         }))))

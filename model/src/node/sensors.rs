@@ -6,7 +6,7 @@ use super::interface::ReadError;
 use crate::env::Mono;
 use crate::ids::WallMs;
 use crate::machine::{
-    ErrorClass, Health, Sensor, SensorDigest, SensorPart, SensorReport, SensorSource,
+    BmcError, Health, Sensor, SensorDigest, SensorPart, SensorReport, SensorSource,
 };
 use std::time::Duration;
 
@@ -16,8 +16,10 @@ pub(super) const SENSORS_MAX: usize = 512;
 pub(super) const SOURCES_MAX: usize = 2 * SENSORS_MAX;
 /// Reads whose peaks are kept: a day at Ironic's interval, in 6 KiB.
 pub(super) const HISTORY_MAX: usize = 144;
-/// After so many failed calls in a row the fault is with the BMC and not with one source, and the round ends.
+/// After so many unanswered calls in a row the fault is with the BMC and not with one source, and the round ends.
 const FAILURES_MAX: u8 = 3;
+/// After so many incomplete rounds in a row, what is missing is not expected back.
+const INCOMPLETE_MAX: u8 = 3;
 /// How long the result of a search is used: a disk that is plugged in is seen after this time.
 const SEARCH_EVERY: Duration = Duration::from_secs(3600);
 
@@ -63,6 +65,8 @@ pub(super) struct Readings {
     digest: Option<SensorDigest>,
     /// The sources that the last search found, and until when they are used.
     found: Option<(Vec<SensorSource>, Mono)>,
+    /// Rounds in a row that missed something, or found nothing.
+    incomplete: u8,
     round: Option<Round>,
 }
 
@@ -99,8 +103,12 @@ impl Readings {
                 round.add(part);
             }
             Err(error) => {
-                let is_of_source = matches!(&error, ReadError::Bmc(error) if error.class() != ErrorClass::NeedsOperator);
-                round.failures += if is_of_source { 1 } else { FAILURES_MAX };
+                round.failures += match &error {
+                    // The BMC is there. A Cisco C240 was recorded with `null` for twenty drives in a row.
+                    ReadError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
+                    ReadError::Bmc(BmcError::Silent { .. } | BmcError::Busy { .. }) => 1,
+                    _ => FAILURES_MAX,
+                };
                 round.problem = Some(error.to_string().into());
             }
         }
@@ -115,6 +123,12 @@ impl Readings {
         if round.is_search && round.problem.is_none() && !round.useful.is_empty() {
             self.found = Some((round.useful, now + SEARCH_EVERY));
         }
+        let is_whole = round.problem.is_none() && !round.sensors.is_empty();
+        self.incomplete = if is_whole {
+            0
+        } else {
+            self.incomplete.saturating_add(1)
+        };
         let report = &mut self.report;
         report.problem = round.problem;
         self.digest = (!round.sensors.is_empty()).then(|| SensorDigest::of(&round.sensors));
@@ -147,14 +161,48 @@ impl Readings {
         let seen = self
             .digest
             .and_then(|digest| digest.worst.into_iter().max()?);
-        let is_whole = self.digest.is_some() && self.report.problem.is_none();
-        seen.max(recorded.filter(|_| !is_whole))
+        let is_whole = self.digest.is_some() && self.incomplete == 0;
+        seen.max(recorded.filter(|_| !is_whole && self.incomplete < INCOMPLETE_MAX))
     }
 
     pub(super) fn report(&self) -> SensorReport {
         SensorReport {
             is_reading: self.round.is_some(),
             ..self.report.clone()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_goes_on_past_unreadable_sources_and_ends_at_a_silent_bmc() {
+        let (bmc, operation) = (Box::<str>::from("192.0.2.1"), "get sensors");
+        let garbled = BmcError::Garbled {
+            bmc: bmc.clone(),
+            operation,
+            reason: "not a JSON object".into(),
+        };
+        let silent = BmcError::Silent {
+            bmc,
+            operation,
+            within: Duration::from_secs(5),
+            attempts: 1,
+        };
+        for (error, wanted) in [(garbled, 20), (silent, FAILURES_MAX)] {
+            let mut readings = Readings::default();
+            readings.begin(Mono(0));
+            let (sensors, more) = (Vec::new(), (0..20).map(SensorSource::Record).collect());
+            readings.hear(Mono(0), WallMs(0), Ok(SensorPart { sensors, more }));
+            let mut asked = 0;
+            while readings.source().is_some() {
+                readings.hear(Mono(0), WallMs(0), Err(error.clone().into()));
+                asked += 1;
+            }
+            assert_eq!(asked, wanted);
+            assert_eq!(readings.report().problem, Some(error.to_string().into()));
         }
     }
 }

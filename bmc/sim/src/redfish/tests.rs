@@ -90,12 +90,13 @@ fn every_link_of_every_personality_leads_somewhere() {
             if !seen.insert(path.clone()) {
                 continue;
             }
-            let answer = ask(&mut bmc, AT, Method::GET, &path, Some(&token), "");
+            let (path, member) = path.split_once('#').unwrap_or((&path, ""));
+            let answer = ask(&mut bmc, AT, Method::GET, path, Some(&token), "");
             if personality.habits.unlicensed.is_some() && answer.status == 403 {
                 continue;
             }
             assert_eq!(answer.status, 200, "{} {path}", personality.name);
-            links(&json(&answer), &mut todo);
+            links(json(&answer).pointer(member).expect(member), &mut todo);
         }
         assert!(seen.len() >= 9, "{seen:?}");
     }

@@ -32,7 +32,7 @@ impl SensorCall<'_> {
             SensorSource::All | SensorSource::Resource(_) => 0,
         };
         let (record, next) = match self.record(id).await {
-            // Another reader cancels our reservation with his own.
+            // The reservation of another reader cancels ours.
             Err(BmcError::Declined { .. }) => self.record(id).await?,
             told => told?,
         };

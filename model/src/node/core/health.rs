@@ -58,6 +58,8 @@ impl NodeCore {
         let is_refused = self.sensing.as_ref().is_some_and(|one| one.is_refused);
         if is_refused || self.record.login_refused.is_some() {
             Some("the BMC has refused the login")
+        } else if self.record.provision_state == ProvisionState::Enroll {
+            Some("sensors are read once the node is manageable")
         } else if self.record.is_locked() {
             Some("sensors are not read while work is running on the node")
         } else {
@@ -65,7 +67,7 @@ impl NodeCore {
         }
     }
 
-    /// Somebody looks at the machine: he gets what is known, and old readings are renewed.
+    /// What is known, for somebody who looks at the machine. Old readings are renewed.
     pub(super) fn look_at_sensors(&mut self, now: Mono) -> SensorReport {
         let pause = self.sensor_pause();
         let sensing = self.sensing.get_or_insert_default();

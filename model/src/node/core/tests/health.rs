@@ -136,6 +136,13 @@ fn sensors_are_read_while_somebody_looks_and_forgotten_afterwards() {
 }
 
 #[test]
+fn a_bmc_that_was_never_verified_is_left_alone() {
+    let mut world = World::new(|node| node.provision_state = ProvisionState::Enroll);
+    assert!(look(&mut world).problem.is_some());
+    assert_eq!(world.hardware.calls, 0);
+}
+
+#[test]
 fn sensors_wait_for_work() {
     let mut world = world();
     world.power(1, PowerRequest::Off);
@@ -174,8 +181,14 @@ fn periodic_reads_give_an_ipmi_node_a_health_that_survives_a_takeover() {
     assert_eq!(look(&mut world).history.len(), HISTORY_MAX);
     world.hardware.error = dead().err();
     world.rebuild();
-    world.advance(MINUTE * 5);
+    world.advance(MINUTE);
     assert_eq!(world.record().health(), Some(Health::Critical));
+    world.advance(MINUTE * 5);
+    assert_eq!(
+        world.record().health(),
+        None,
+        "nothing confirms it any more"
+    );
     (world.hardware.error, world.hardware.fan) = (None, Some(Health::Ok));
     world.advance(MINUTE * 5);
     assert_eq!(world.record().health(), Some(Health::Ok));
