@@ -22,7 +22,7 @@ use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::ramdisk::HASHED_PASSWORD;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::LESSEE;
-use baton_model::object::{Kind, runbook};
+use baton_model::object::{Kind, runbook, volume};
 use baton_model::port::node::NodeRequest;
 use chooser::{Chooser, check_children, check_choice};
 use serde_json::{Map, Value};
@@ -67,6 +67,8 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     }
     if matches!(verb, Verb::Deploy | Verb::Rebuild) {
         check_instance_traits(&node).map_err(ApiError::bad)?;
+        volume::check(&cluster.state(), &node, cluster.options().provided)
+            .map_err(ApiError::bad)?;
     }
     let mut arguments = arguments.into_map();
     let chooser = expand(&cluster, &call, &node, verb, &mut arguments)?;
