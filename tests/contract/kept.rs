@@ -21,7 +21,7 @@ pub(crate) fn keep(file: &str, today: &BTreeSet<String>, works: impl Fn(&str) ->
     assert!(
         broken.is_empty(),
         "programs rely on this, and it does not work any more:\n\n{}\n\nKeep it working beside what is new. CONTRIBUTING.md says how: \
-         \"What programs rely on\".",
+         \"Backward compatibility\".",
         broken.join("\n")
     );
     let kept: BTreeSet<&str> = kept.into_iter().collect();
