@@ -170,11 +170,11 @@ async fn a_port_that_no_record_names_is_freed_and_half_an_answer_is_no_proof_of_
 #[tokio::test]
 async fn a_ramdisk_needs_one_card_that_can_be_bound() {
     let simulator = simulator().await;
-    let _ = simulator.network("racks");
+    let racks = simulator.network("racks").to_string();
     let client = client(&simulator);
     let mut wish = Connection {
         awaits_switch: true,
-        ..wish(Some("racks"), None, false)
+        ..wish(Some(&racks), None, false)
     };
     let error = client.connect(wish.clone()).await.expect_err("no switch");
     assert!(

@@ -38,7 +38,7 @@ impl Switches {
     /// The failure of one port. It is final only if no port is left that another attempt might set.
     pub async fn connect(&self, machine: &Machine, wanted: Network) -> Result<(), AgentFailure> {
         let (plugs, mistake) = self.0.plan(machine, wanted);
-        let mistake = mistake.map(restconf::refusal);
+        let mistake = mistake.map(AgentFailure::never);
         // A mistake in one port is no reason to leave the others in somebody's network.
         if let Some(mistake) = mistake.as_ref().filter(|_| wanted != Network::Nothing) {
             return Err(mistake.clone());

@@ -1,6 +1,6 @@
 //! The VLANs of a port in the models `openconfig-interfaces`, `-if-ethernet`, `-if-aggregate` and `-vlan`, as JSON (RFC 7951).
 
-use super::restconf::{Turn, refusal};
+use super::restconf::Turn;
 use crate::net::printable;
 use baton_config::{PortVlans, Vlans};
 use baton_model::machine::AgentFailure;
@@ -22,7 +22,7 @@ pub(super) async fn set(
 ) -> Result<bool, AgentFailure> {
     let ethernet = format!("{}/openconfig-if-ethernet:ethernet", interface(port));
     let found = turn.get(&ethernet).await?.ok_or_else(|| {
-        refusal("the switch has no such Ethernet port, or OpenConfig is not enabled; check port_id in local_link_connection")
+        AgentFailure::never("the switch has no such Ethernet port, or OpenConfig is not enabled; check port_id in local_link_connection")
     })?;
     let settings = member(content(&found, "ethernet"), "config");
     let parent = match member(settings, "aggregate-id").as_str() {
@@ -33,7 +33,7 @@ pub(super) async fn set(
         // It may be an uplink that somebody has named by mistake.
         Some(name) => {
             let name = printable(name, QUOTE_MAX);
-            return Err(refusal(format!(
+            return Err(AgentFailure::never(format!(
                 "the switch has it in the link aggregation {name}, but it is in no port group"
             )));
         }
@@ -54,7 +54,7 @@ pub(super) async fn set(
         return Ok(true);
     }
     let now = printable(&now.to_string(), QUOTE_MAX);
-    Err(refusal(format!(
+    Err(AgentFailure::never(format!(
         "the switch accepted {vlans}, but the port now has {now}"
     )))
 }

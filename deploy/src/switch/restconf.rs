@@ -31,20 +31,6 @@ const LOGIN_PAUSE: Duration = Duration::from_secs(60);
 /// After a request without an answer: long enough that all who wait in line hear of it, in place of a timeout each.
 const SILENCE_PAUSE: Duration = Duration::from_secs(1);
 
-/// Another attempt would end the same way.
-pub(super) fn refusal(text: impl Into<Box<str>>) -> AgentFailure {
-    let (text, is_final) = (text.into(), true);
-    AgentFailure { text, is_final }
-}
-
-/// Another attempt may succeed.
-fn delay(text: impl Into<Box<str>>) -> AgentFailure {
-    AgentFailure {
-        is_final: false,
-        ..refusal(text)
-    }
-}
-
 /// Until when a switch is not contacted, and why.
 type Pause = Option<(Instant, AgentFailure)>;
 
@@ -90,7 +76,8 @@ impl Client {
     /// Waits until nobody else talks to the switch, at most as long as for an answer.
     pub(super) async fn turn(&self) -> Result<Turn<'_>, AgentFailure> {
         let pause = timeout(self.timeout, self.line.lock()).await;
-        let pause = pause.map_err(|_| delay("the switch is still busy with other ports"))?;
+        let pause =
+            pause.map_err(|_| AgentFailure::later("the switch is still busy with other ports"))?;
         match &*pause {
             Some((until, why)) if Instant::now() < *until => Err(why.clone()),
             _ => Ok(Turn {
@@ -115,15 +102,15 @@ impl Client {
             .header(ACCEPT, &self.media_type)
             .header(CONTENT_TYPE, &self.media_type)
             .body(Full::from(body))
-            .map_err(|error| refusal(format!("no request can be made: {error}")))?;
-        let lost = |reason: String| delay(format!("no answer from {at}: {reason}"));
+            .map_err(|error| AgentFailure::never(format!("no request can be made: {error}")))?;
+        let lost = |reason: String| AgentFailure::later(format!("no answer from {at}: {reason}"));
         let tcp = TcpStream::connect(at).await;
         let tcp = tcp.map_err(|error| lost(error.to_string()))?;
         // Without this the request may wait for the handshake to be confirmed.
         drop(tcp.set_nodelay(true));
         let tls = self.tls.connect(self.name.clone(), tcp).await;
         let tls = tls.map_err(|error| match error.downcast::<rustls::Error>() {
-            Ok(error) => refusal(format!(
+            Ok(error) => AgentFailure::never(format!(
                 "TLS with {at} failed: {error}; check port and cafile of the switch"
             )),
             Err(error) => lost(error.to_string()),
@@ -133,7 +120,7 @@ impl Client {
         let status = answer.response.status();
         match answer.read(BYTES_MAX).await {
             Ok(body) => Ok((status, body)),
-            Err(Unread::TooLarge) => Err(refusal(format!(
+            Err(Unread::TooLarge) => Err(AgentFailure::never(format!(
                 "the answer has more than {BYTES_MAX} bytes"
             ))),
             Err(Unread::Broken(reason)) => Err(lost(reason)),
@@ -152,8 +139,8 @@ impl Client {
         let text = format!("the switch answered {status}: {words}");
         match status.as_u16() {
             // 409: somebody else has locked the configuration.
-            408 | 409 | 429 | 500 | 502..=504 => delay(text),
-            _ => refusal(text),
+            408 | 409 | 429 | 500 | 502..=504 => AgentFailure::later(text),
+            _ => AgentFailure::never(text),
         }
     }
 }
@@ -169,8 +156,9 @@ impl Turn<'_> {
     pub(super) async fn get(&mut self, path: &str) -> Result<Option<Value>, AgentFailure> {
         match self.send(Method::GET, path, String::new()).await? {
             (StatusCode::NOT_FOUND | StatusCode::NO_CONTENT, _) => Ok(None),
-            (StatusCode::OK, body) => serde_json::from_slice(&body)
-                .map_err(|error| delay(format!("the answer is not valid JSON: {error}"))),
+            (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(|error| {
+                AgentFailure::later(format!("the answer is not valid JSON: {error}"))
+            }),
             (status, body) => Err(self.client.failure(status, &body)),
         }
     }
@@ -194,14 +182,14 @@ impl Turn<'_> {
         let (pause, failure) = match timeout(client.timeout, exchange).await {
             Ok(Ok((StatusCode::UNAUTHORIZED, _))) => {
                 let text = "the switch refused the login; check username and password in switch_config_file";
-                (LOGIN_PAUSE, refusal(text))
+                (LOGIN_PAUSE, AgentFailure::never(text))
             }
             Ok(Err(failure)) if !failure.is_final => (SILENCE_PAUSE, failure),
             Ok(result) => return result,
             Err(_) => {
                 let (at, seconds) = (&client.authority, client.timeout.as_secs_f32());
                 let text = format!("no answer from {at} within {seconds} s");
-                (SILENCE_PAUSE, delay(text))
+                (SILENCE_PAUSE, AgentFailure::later(text))
             }
         };
         *self.pause = Some((Instant::now() + pause, failure.clone()));
