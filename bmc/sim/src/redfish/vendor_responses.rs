@@ -33,14 +33,14 @@ pub(super) fn dress(habits: &Habits, mut answer: Answer) -> Answer {
     answer
 }
 
-/// Every link ends with a slash.
+/// The path of every link ends with a slash.
 fn add_slashes(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             for (key, value) in fields {
                 match value {
                     Value::String(path) if key == "@odata.id" && !path.ends_with('/') => {
-                        path.push('/');
+                        path.insert(path.find('#').unwrap_or(path.len()), '/');
                     }
                     other => add_slashes(other),
                 }
