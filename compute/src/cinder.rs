@@ -48,7 +48,10 @@ impl CinderClient {
             .await?;
         let volume = volume.ok_or_else(missing)?;
         let mut users = volume["attachments"].as_array().into_iter().flatten();
-        if users.any(|one| wish.tenant.is_instance(one["server_id"].as_str())) {
+        if users.any(|one| {
+            wish.instance
+                .is_some_and(|id| one["server_id"] == id.to_string())
+        }) {
             return Ok(());
         }
         // Only a login that sees other projects is told.

@@ -7,10 +7,9 @@ mod dhcp;
 
 use crate::login::ServiceLogin;
 use crate::rest::{Dialect, Rest, escaped, text};
-use baton_model::machine::AgentFailure;
+use baton_model::machine::{AgentFailure, Tenant};
 use baton_model::port::BoxFuture;
 use baton_model::port::network::{Card, Connection, Networks, Vif};
-use baton_model::port::service::Tenant;
 use serde_json::{Value, json};
 
 const NEUTRON: Dialect = Dialect {
@@ -273,10 +272,7 @@ impl Networks for NeutronClient {
         tenant: Tenant,
     ) -> BoxFuture<'_, Result<Vec<Box<str>>, AgentFailure>> {
         Box::pin(async move {
-            let is_own = |port: &Value| {
-                tenant.may_use(port["project_id"].as_str())
-                    || tenant.is_instance(port["device_id"].as_str())
-            };
+            let is_own = |port: &Value| tenant.may_use(port["project_id"].as_str());
             let port = self.port(&vif).await?.filter(is_own);
             let port = port.ok_or_else(|| {
                 AgentFailure::never(format!("Neutron has no port {vif} that this node may use"))

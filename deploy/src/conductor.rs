@@ -2,6 +2,7 @@
 //!
 //! Nothing about a machine is kept here, so a new owner of a node goes on with what its record says.
 
+mod connect;
 mod document;
 mod networks;
 mod records;
@@ -16,7 +17,7 @@ use crate::logs::Logs;
 use crate::objects::Trusted;
 use crate::serve::{Fetch, Files, Item, Served};
 use crate::store::{Store, StoreOptions};
-use crate::switch::{Machine, Switches};
+use crate::switch::Switches;
 use crate::web::{Reach, Web, WebOptions};
 use baton_config::Config;
 use baton_model::env::Env;
@@ -28,7 +29,6 @@ use baton_model::port::BoxFuture;
 use baton_model::port::agent::Agents;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
-use baton_model::port::service::Tenant;
 use baton_model::port::volume::Volumes;
 use baton_model::secret::Secret;
 use baton_model::state::StateView;
@@ -296,27 +296,15 @@ impl Inner {
             } => self.step(node, flow, number, step, version).await,
             AgentCall::FinishDisk => self.finish_disk(node).await,
             AgentCall::Connect(network) => {
-                let state = &self.records.state;
-                match (&*node.interfaces.network, &self.neutron) {
-                    ("flat" | "neutron", Some(neutron)) => {
-                        neutron.connect(state, node, network).await?
-                    }
-                    ("ironic-networking", _) => {
-                        let machine = Machine::of(&state.read(), node);
-                        self.switches.connect(&machine, network).await?;
-                    }
-                    _ => {}
-                }
-                if let Some(cinder) = self.records.cinder(node) {
-                    volumes::connect(cinder, state, node, network).await?;
-                }
+                self.connect(node, network).await?;
                 Ok(Answer::Done)
             }
-            AgentCall::FindVif(vif) => {
+            AgentCall::FindVif(asked) => {
+                let (vif, tenant) = *asked;
                 let neutron = self.neutron.as_ref();
                 let neutron =
                     neutron.ok_or_else(|| never("the conductor of this node has no [neutron]"))?;
-                let found = neutron.service.find_vif(vif, Tenant::of(node)).await;
+                let found = neutron.service.find_vif(vif, tenant).await;
                 found.map(Answer::PhysicalNetworks)
             }
         }

@@ -8,6 +8,7 @@ use crate::command::{
 };
 use crate::ids::{ConductorId, Epoch, IntentId, NodeId, Position, Revision, WallMs};
 use crate::json::Json;
+use crate::node::cleanup;
 use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable, clip};
 use crate::node::intent::Intent;
 use crate::node::power::{PowerCause, PowerState};
@@ -264,6 +265,12 @@ impl Entry<'_> {
             .as_ref()
             .map(|intent| (self.state.host_of(intent.holder), intent.kind.purpose()))
             .unwrap_or_default();
+        if self.state.level() >= 2
+            && record.provision_state.is_working()
+            && cleanup::would_be_needed(&record)
+        {
+            record.driver_internal_info = cleanup::marked(&record.driver_internal_info, true);
+        }
         record.epoch = record.epoch.next();
         if let Some(intent) = record.intent.take() {
             end_power_request(&mut record, intent.holder, self.at);
@@ -682,6 +689,7 @@ pub fn leave_backup(node: &mut NodeRecord) {
     node.unfenced = write.or_else(|| node.unfenced.take());
     (node.power_state, node.target_power_state) = (None, None);
     node.power_source = None;
+    node.driver_internal_info = cleanup::marked(&node.driver_internal_info, false);
     let state = node.provision_state;
     if let Some(failed) = state.after(Verb::Fail).or_else(|| state.after(Verb::Abort))
         && state.at_takeover() != Takeover::Keep

@@ -16,7 +16,7 @@ mod inventory;
 mod power;
 mod sensor;
 
-pub use agent::{AgentCall, AgentFailure, AgentSteps, Flow, Network};
+pub use agent::{AgentCall, AgentFailure, AgentSteps, Flow, Network, Tenant};
 pub use answer::{Answer, BmcIdentity, Findings, FoundPort, Inventory, PowerRead};
 pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};

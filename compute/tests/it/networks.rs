@@ -6,8 +6,8 @@ use baton_compute_sim::{PASSWORD, Simulator, USER};
 use baton_config::sections::NeutronSection;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
+use baton_model::machine::Tenant;
 use baton_model::port::network::{Card, Connection, Networks as _, RamdiskNetwork, Vif};
-use baton_model::port::service::Tenant;
 use baton_model::secret::Secret;
 use serde_json::Value;
 use uuid::Uuid;
@@ -194,15 +194,7 @@ async fn a_node_of_a_project_gets_no_port_of_another_one() {
     let simulator = simulator().await;
     let user = simulator.user_port(&simulator.network("racks").to_string());
     let client = client(&simulator);
-    let find = |vif: &str, project: &str| {
-        client.find_vif(
-            vif.into(),
-            Tenant {
-                projects: vec![project.into()],
-                instance: None,
-            },
-        )
-    };
+    let find = |vif: &str, project: &str| client.find_vif(vif.into(), Tenant(vec![project.into()]));
     assert_eq!(find(&user, "tenant").await, Ok(vec!["racks".into()]));
     for (vif, project) in [(&*user, "other"), (&format!("{user}?a b"), "tenant")] {
         let error = find(vif, project).await.expect_err(vif);

@@ -7,7 +7,6 @@ use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::boots_from_volume;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::volume::{Iscsi, connector, targets};
-use baton_model::port::service::Tenant;
 use baton_model::port::volume::{Attachments, Exports, Volumes};
 use baton_model::state::StateView;
 use serde_json::Value;
@@ -27,17 +26,26 @@ pub(super) async fn connect(
         Network::Nothing | Network::Ramdisk => return Ok(()),
     };
     let connector = connector(&state.read(), node.id);
-    if !connector.contains_key("initiator") && !connector.contains_key("wwpns") {
-        // No storage can know this machine.
+    let is_known = connector.contains_key("initiator") || connector.contains_key("wwpns");
+    if wanted == Network::Instance && !is_known {
+        // No storage could know this machine.
         return Ok(());
     }
     let wish = Attachments {
         node: node.id,
-        tenant: Tenant::of(node),
+        tenant: node.tenant(),
+        instance: node.instance_uuid,
         connector: Json::from_map(&connector),
         volumes,
     };
-    cinder.attach(wish).await
+    match cinder.attach(wish).await {
+        // A node without volumes also works in a cloud without Cinder.
+        Err(error) if error.is_final && targets.is_empty() => {
+            tracing::warn!(node = %node.id, %error, "could not look for volumes that are still attached");
+            Ok(())
+        }
+        done => done,
+    }
 }
 
 /// The iPXE script of a machine whose instance is on a volume; `None` for any other.

@@ -58,9 +58,9 @@ pub enum AgentCall {
     /// Connect the machine to other networks, and to the volumes of its instance.
     #[serde(serialize_with = "Since::<2>::variant")]
     Connect(Network),
-    /// Tell in which physical networks this VIF can be used. It changes nothing.
+    /// Tell in which physical networks this VIF can be used, if it is for this tenant. It changes nothing.
     #[serde(serialize_with = "Since::<2>::variant")]
-    FindVif(Box<str>),
+    FindVif(Box<(Box<str>, Tenant)>),
 }
 
 /// To whose networks a machine is connected.
@@ -121,5 +121,18 @@ impl AgentFailure {
     pub fn never(text: impl Into<Box<str>>) -> Self {
         let (text, is_final) = (text.into(), true);
         Self { text, is_final }
+    }
+}
+
+/// For whom baton uses a port or a volume: the projects that it may belong to, or none if it may belong to any. baton's own login sees
+/// those of all projects.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Tenant(pub Vec<Box<str>>);
+
+impl Tenant {
+    /// Whether it may use what belongs to this project.
+    #[must_use]
+    pub fn may_use(&self, project: Option<&str>) -> bool {
+        self.0.is_empty() || self.0.iter().any(|own| Some(&**own) == project)
     }
 }

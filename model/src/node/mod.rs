@@ -2,6 +2,7 @@
 
 pub mod bios;
 pub mod boot;
+pub(crate) mod cleanup;
 pub mod core;
 pub mod edit;
 pub mod inspected;

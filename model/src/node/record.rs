@@ -12,6 +12,7 @@ use crate::json::Json;
 use crate::level::NEXT;
 use crate::level::Since;
 use crate::machine::Health;
+use crate::machine::Tenant;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -242,6 +243,12 @@ pub struct NodeRecord {
 }
 
 impl NodeRecord {
+    /// The projects whose members may change the node; none if only administrators and Nova do.
+    #[must_use]
+    pub fn tenant(&self) -> Tenant {
+        Tenant(self.owner.iter().chain(&self.lessee).cloned().collect())
+    }
+
     /// The reason that a login at the BMC has now; none, [`LogIndex`] 0, once it was refused.
     #[must_use]
     pub const fn reason_to_log_in(&self) -> LogIndex {

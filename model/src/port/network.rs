@@ -2,10 +2,9 @@
 //! (Neutron), which changes the switch ports.
 
 use super::BoxFuture;
-use super::service::Tenant;
 use crate::ids::NodeId;
 use crate::json::Json;
-use crate::machine::AgentFailure;
+use crate::machine::{AgentFailure, Tenant};
 
 /// A network card of a machine, or several that work as one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

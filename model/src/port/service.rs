@@ -1,41 +1,7 @@
 //! The service port: how baton gets into a service of OpenStack that it uses, such as Glance.
 
 use super::BoxFuture;
-use crate::node::record::NodeRecord;
 use crate::secret::Secret;
-use uuid::Uuid;
-
-/// For whom baton uses a port or a volume. Its own login sees those of all projects.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tenant {
-    /// The projects whose members may change the node; none if only administrators and Nova do.
-    pub projects: Vec<Box<str>>,
-    /// The instance on the node.
-    pub instance: Option<Uuid>,
-}
-
-impl Tenant {
-    /// Who uses this node.
-    #[must_use]
-    pub fn of(node: &NodeRecord) -> Self {
-        Self {
-            projects: node.owner.iter().chain(&node.lessee).cloned().collect(),
-            instance: node.instance_uuid,
-        }
-    }
-
-    /// Whether the node may use what belongs to this project.
-    #[must_use]
-    pub fn may_use(&self, project: Option<&str>) -> bool {
-        self.projects.is_empty() || self.projects.iter().any(|own| Some(&**own) == project)
-    }
-
-    /// Whether this is the id of its instance.
-    #[must_use]
-    pub fn is_instance(&self, id: Option<&str>) -> bool {
-        self.instance.is_some() && id.and_then(|id| id.parse().ok()) == self.instance
-    }
-}
 
 /// Where a service is, and by what it lets baton in.
 #[derive(Clone, Debug, PartialEq, Eq)]

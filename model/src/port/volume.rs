@@ -1,10 +1,9 @@
 //! The volume port: how a machine gets access to remote disks. Implemented for OpenStack's block storage service (Cinder).
 
 use super::BoxFuture;
-use super::service::Tenant;
 use crate::ids::NodeId;
 use crate::json::Json;
-use crate::machine::AgentFailure;
+use crate::machine::{AgentFailure, Tenant};
 use crate::secret::Secret;
 use std::collections::BTreeMap;
 
@@ -15,6 +14,8 @@ pub struct Attachments {
     pub node: NodeId,
     /// Who uses it.
     pub tenant: Tenant,
+    /// Its instance.
+    pub instance: Option<uuid::Uuid>,
     /// By what the storage knows it, such as `initiator`.
     pub connector: Json,
     /// The ids of the volumes.

@@ -5,9 +5,10 @@ use crate::cluster::{Change, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
+use crate::http::policy::Belonging;
 use crate::http::reply::Reply;
 use baton_model::command::Command;
-use baton_model::machine::{self, AgentCall, Answer};
+use baton_model::machine::{self, AgentCall, Answer, Tenant};
 use baton_model::node::boot::unsupported;
 use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
@@ -142,7 +143,17 @@ async fn physical_networks(
     if !cluster.options().provided.has_networks(node) {
         return Ok(Vec::new());
     }
-    let question = machine::Call::Agent(AgentCall::FindVif(vif.into()));
+    // Nova attaches ports before the node is leased to their project.
+    let serves_all = call
+        .access
+        .check_also("baremetal:node:list_all", Belonging::nobodys)
+        .is_ok();
+    let tenant = if serves_all {
+        Tenant::default()
+    } else {
+        node.tenant()
+    };
+    let question = machine::Call::Agent(AgentCall::FindVif(Box::new((vif.into(), tenant))));
     match cluster.ask(call, node, question).await? {
         Answer::PhysicalNetworks(names) => Ok(names),
         _ => Err(ApiError::unexpected_reply()),

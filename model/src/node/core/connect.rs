@@ -2,12 +2,13 @@
 
 use super::{Context, Effect, NodeCore, Phase, Then, WorkEvent};
 use crate::env::Mono;
+use crate::node::cleanup;
 use crate::node::intent::{IntentKind, Rewiring};
-use crate::node::work::{Connect, needs_clean_up, owe_clean_up};
+use crate::node::work::{Connect, owe_clean_up};
 use std::time::Duration;
 
-/// Between the beginnings of two attempts to clean up. A service that hangs has the node locked for 30 s of them.
-const CLEAN_UP_EVERY: Duration = Duration::from_secs(120);
+/// The pause after an attempt to clean up. A service that hangs has the node locked for 30 s in each.
+const CLEAN_UP_PAUSE: Duration = Duration::from_secs(120);
 
 impl NodeCore {
     /// Adds to what is proposed that a clean-up is owed, if it ends work early.
@@ -21,19 +22,19 @@ impl NodeCore {
 
     /// When the next attempt to clean up is due.
     pub(super) fn clean_up_due(&self) -> Option<Mono> {
-        needs_clean_up(&self.record).then_some(self.clean_up_at)
+        self.clean_up_at.filter(|_| cleanup::is_due(&self.record))
     }
 
     /// Begins the clean-up, if one is due.
     pub(super) fn clean_up(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
-        let Some(due) = self.clean_up_due() else {
-            self.clean_up_at = context.now;
-            return false;
-        };
-        if context.now < due {
+        if !cleanup::is_due(&self.record) {
+            self.clean_up_at = Some(context.now);
             return false;
         }
-        self.clean_up_at = context.now + CLEAN_UP_EVERY;
+        if context.now < *self.clean_up_at.get_or_insert(context.now + CLEAN_UP_PAUSE) {
+            return false;
+        }
+        self.clean_up_at = None;
         self.lock_wanted = context.now;
         let kind = IntentKind::Connect(Rewiring::CleanUp);
         let changes = self.open_intent(context, kind, &Connect(Rewiring::CleanUp), None);

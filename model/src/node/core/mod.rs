@@ -137,8 +137,8 @@ pub struct NodeCore {
     due: Mono,
     /// Before this nothing new is begun: the log or the pool had no room.
     hold_until: Mono,
-    /// Before this no clean-up of networks and volumes is tried again.
-    clean_up_at: Mono,
+    /// Before this no clean-up of networks and volumes is tried again; `None` during an attempt.
+    clean_up_at: Option<Mono>,
     /// When the lock was asked for that is, or was last, being taken.
     lock_wanted: Mono,
     /// When the last request was carried out, as far as this owner knows.
@@ -203,7 +203,7 @@ impl NodeCore {
             contact: Contact::default(),
             due: Mono(context.now.0.saturating_add(draw % millis)),
             hold_until: Mono(0),
-            clean_up_at: context.now,
+            clean_up_at: Some(context.now),
             lock_wanted: context.now,
             last_request: context.now,
             queue: VecDeque::new(),

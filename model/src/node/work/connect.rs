@@ -1,27 +1,20 @@
 //! Work that changes nothing but networks and volumes: for a VIF of a running instance, and after other work has failed.
-//!
-//! Work ends early in many ways: an error, an abort, a broken lock, a takeover. Whichever it is, the entry that moves the node says
-//! that a clean-up is owed ([`owe_clean_up`]). That stays in the record until a conductor has done it.
 
 use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent};
 use crate::command::NodeChange;
 use crate::hardware::Provided;
-use crate::json::Json;
 use crate::machine::{AgentCall, Answer, Call, Network};
+use crate::node::cleanup;
 use crate::node::edit::Refused;
 use crate::node::intent::Rewiring;
-use crate::node::provision::{ProvisionState, Verb};
-use crate::node::ramdisk::Ramdisk;
+use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
-
-/// The key in `driver_internal_info`.
-const OWED: &str = "network_cleanup_pending";
 
 /// What is added to `last_error` while the clean-up fails.
 const NOT_CLEANED_UP: &str =
     " The machine may still have its former networks and volumes; baton keeps trying: ";
 
-/// Adds the debt to changes that end work early.
+/// Adds the mark for a clean-up to changes that end work early.
 pub(in crate::node) fn owe_clean_up(
     node: &NodeRecord,
     provided: Provided,
@@ -36,12 +29,10 @@ pub(in crate::node) fn owe_clean_up(
             }
         )
     };
-    // These connect nothing, and their machine may be in use.
-    let only_looks = matches!(
-        node.provision_state,
-        ProvisionState::Verifying | ProvisionState::Adopting
-    );
-    if only_looks || !changes.iter().any(ends) || !agent::is_connected(node, provided) {
+    if !changes.iter().any(ends)
+        || !cleanup::would_be_needed(node)
+        || !agent::is_connected(node, provided)
+    {
         return;
     }
     changes.insert(
@@ -50,21 +41,9 @@ pub(in crate::node) fn owe_clean_up(
     );
     for change in changes {
         if let NodeChange::InternalInfo(info) = change {
-            let mut marked = info.to_map();
-            marked.insert(OWED.to_owned(), true.into());
-            *info = Json::from_map(&marked);
+            *info = cleanup::marked(info, true);
         }
     }
-}
-
-/// Whether a clean-up is owed, and no later work needs the machine where it is.
-pub(in crate::node) fn needs_clean_up(node: &NodeRecord) -> bool {
-    let state = node.provision_state;
-    node.driver_internal_info.as_str().contains(OWED)
-        && node.driver_internal_info.to_map().contains_key(OWED)
-        && (state.is_failed()
-            || state == ProvisionState::Error
-            || state.is_stable() && Ramdisk::of(node).is_none())
 }
 
 /// `last_error` as the failed work has left it.
@@ -100,6 +79,10 @@ impl WorkKind for Connect {
 
     /// One attempt: the lock is not held while a service is away.
     fn begin(&self, view: NodeView<'_>) -> Next {
+        // `apply` marks a node whose lock is broken without knowing the configuration.
+        if !agent::is_connected(view.node, view.context.knobs.provided) {
+            return self.end(view, None);
+        }
         let network = if view.node.provision_state.is_deployed() {
             Network::Instance
         } else {
@@ -112,11 +95,9 @@ impl WorkKind for Connect {
         if self.0 != Rewiring::CleanUp {
             return Next::Done(Vec::new());
         }
-        let mut info = view.node.driver_internal_info.to_map();
-        info.remove(OWED);
         let error = Some(first_error(view.node)).filter(|error| !error.is_empty());
         Next::Done(vec![
-            NodeChange::InternalInfo(Json::from_map(&info)),
+            NodeChange::InternalInfo(cleanup::marked(&view.node.driver_internal_info, false)),
             NodeChange::LastError(error.map(Into::into)),
         ])
     }

@@ -22,7 +22,7 @@ mod steps;
 mod tear_down;
 mod verify;
 
-pub(super) use connect::{Connect, needs_clean_up, owe_clean_up};
+pub(super) use connect::{Connect, owe_clean_up};
 pub(super) use contact::Contact;
 pub use engine::can_be_handed_over;
 pub(super) use engine::{Hands, RETRY_AFTER, Turn, Work, WorkEvent};

@@ -1,6 +1,6 @@
 //! Rescue: the machine of an instance boots the ramdisk with the deploy agent, and its owner can log in there. And the way back.
 
-use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by, check_maintenance};
+use super::{LockEntry, Next, NodeView, Rules, StepAnswer, WorkKind, agent, by, check_maintenance};
 use crate::command::NodeChange;
 use crate::hardware::{Slot, fake};
 use crate::json::Json;
@@ -41,14 +41,19 @@ fn check(node: &NodeRecord, rules: Rules, what: &str) -> Result<(), Refused> {
 
 /// Forgets what a rescue has left in the record, and keeps this password, if there is one.
 fn forget(node: &NodeRecord, password: Option<&Value>) -> Vec<NodeChange> {
-    let ramdisk = forget_ramdisk(node);
+    forget_ramdisk(node)
+        .into_iter()
+        .chain([with_password(node, password)])
+        .collect()
+}
+
+fn with_password(node: &NodeRecord, password: Option<&Value>) -> NodeChange {
     let mut info = node.instance_info.to_map();
     match password {
         Some(password) => info.insert(HASHED_PASSWORD.to_owned(), password.clone()),
         None => info.remove(HASHED_PASSWORD),
     };
-    let info = NodeChange::InstanceInfo(Json::from_map(&info));
-    ramdisk.into_iter().chain([info]).collect()
+    NodeChange::InstanceInfo(Json::from_map(&info))
 }
 
 impl WorkKind for Rescue {
@@ -69,7 +74,12 @@ impl WorkKind for Rescue {
         } else {
             agent::bring(view).unwrap_or_else(|| {
                 // Once the agent has the password it does not answer any more.
-                let is_set = view.taken_over && agent::was_ended(view);
+                let is_set = !view
+                    .node
+                    .instance_info
+                    .to_map()
+                    .contains_key(HASHED_PASSWORD)
+                    || view.taken_over && agent::was_ended(view);
                 let login = (!is_set).then(|| agent::ask(view, AgentCall::Rescue));
                 // Its user logs in from his own network.
                 let home = agent::connect(view, Network::Instance);
@@ -82,6 +92,11 @@ impl WorkKind for Rescue {
                 )
             })
         }
+    }
+
+    /// The agent has the password. A next conductor has to know, since the networks may take long.
+    fn heard(&self, view: NodeView<'_>, _: StepAnswer<'_>) -> Result<Next, Box<str>> {
+        Ok(Next::Note(vec![with_password(view.node, None)]))
     }
 
     fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {

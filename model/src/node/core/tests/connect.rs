@@ -3,6 +3,7 @@
 use super::deployment::STEP;
 use super::*;
 use crate::machine::{BootDevice, Network};
+use crate::node::cleanup;
 use serde_json::json;
 
 /// A machine that Neutron connects.
@@ -77,13 +78,15 @@ const SOON: Duration = Duration::from_secs(30);
 fn begun(state: ProvisionState, verb: Verb) -> World {
     let mut world = World::deployable(|node| {
         node.interfaces.network = "neutron".into();
+        node.interfaces.boot = "ipxe".into();
         node.interfaces.rescue = "agent".into();
         node.interfaces.inspect = "agent".into();
         node.provision_state = state;
     });
     connected(&mut world);
     world.knobs.automated_clean = true;
-    assert_eq!(world.verb(verb, json!({})), Ok(NodeAnswer::Accepted));
+    let arguments = json!({"hashed_rescue_password": "$6$a"});
+    assert_eq!(world.verb(verb, arguments), Ok(NodeAnswer::Accepted));
     world.advance(SOON);
     world
 }
@@ -149,9 +152,14 @@ fn a_machine_leaves_its_tenant_although_its_bmc_is_dead() {
 #[test]
 fn a_rescued_machine_is_where_its_user_can_log_in() {
     let mut world = begun(ProvisionState::Active, Verb::Rescue);
+    world.agent.away_until = world.now + SOON;
     world.agent_calls();
-    world.advance(SOON);
-    assert_eq!(world.state(), ProvisionState::Rescue);
+    world.rebuild();
+    world.advance(SOON * 2);
+    assert_eq!(
+        (world.state(), world.agent.rescued),
+        (ProvisionState::Rescue, 1)
+    );
     assert_eq!(world.agent.connected, [Network::Ramdisk, Network::Instance]);
 }
 
@@ -185,4 +193,30 @@ fn an_instance_on_a_volume_boots_from_the_network_without_an_agent() {
     assert!(
         matches!(world.acted[1], BmcCommand::SetBootDevice(order) if order.device == BootDevice::Pxe && order.persistent)
     );
+}
+
+#[test]
+fn a_rebuild_that_has_no_image_leaves_the_running_system_connected() {
+    let mut world = begun(ProvisionState::Manageable, Verb::Adopt);
+    world.agent.fails = Some("prepare");
+    assert!(world.verb(Verb::Rebuild, json!({})).is_ok());
+    world.advance(SOON);
+    assert_eq!(world.state(), ProvisionState::DeployFailed);
+    assert_eq!(world.agent.connected, []);
+}
+
+#[test]
+fn an_undeployment_whose_lock_is_broken_is_cleaned_up_but_not_from_a_backup() {
+    let mut world = begun(ProvisionState::Manageable, Verb::Adopt);
+    world.commit(Command::RaiseLevel(2));
+    world.agent.away_until = world.now + SOON * 2;
+    assert!(world.verb(Verb::Delete, json!({})).is_ok());
+    world.advance(SOON);
+    world.break_lock();
+    let mut restored = world.record().clone();
+    assert!(cleanup::is_due(&restored));
+    crate::apply::leave_backup(&mut restored);
+    assert!(!cleanup::is_due(&restored));
+    world.advance(SOON * 10);
+    assert_eq!(world.agent.connected, [Network::Nothing]);
 }

@@ -22,7 +22,7 @@ pub(super) struct Agent {
     ends: Mono,
     prepared: u32,
     finished: u32,
-    rescued: u32,
+    pub(super) rescued: u32,
     /// The step that fails.
     pub(super) fails: Option<&'static str>,
     /// To which networks the machine was connected, one after another.
@@ -62,6 +62,9 @@ impl Agent {
 
     pub(super) fn answer(&mut self, now: Mono, call: &AgentCall) -> Result<Answer, ReadError> {
         match call {
+            AgentCall::PrepareImage if self.fails == Some("prepare") => {
+                return Err(AgentFailure::never("no such image").into());
+            }
             AgentCall::PrepareImage => self.prepared += 1,
             AgentCall::FinishDisk => self.finished += 1,
             AgentCall::Rescue => self.rescued += 1,
