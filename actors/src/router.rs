@@ -175,11 +175,17 @@ impl NodeGateway for Router {
         Box::pin(async move {
             let last = Instant::now() + self.lock_wait() + ANSWER_MARGIN;
             let mut deadline = Instant::now() + PATIENCE;
+            let owner = |request: &Forwarded| self.place(request).ok().and_then(|(to, _)| to);
+            let mut former = None;
             loop {
                 let asked = Instant::now();
                 let answer = self.try_once(&mut forwarded).await;
-                if asked.elapsed() > PATIENCE {
-                    // It waited long at an owner that then vanished; the search for the next one begins now.
+                let has_moved = answer.is_err() && {
+                    let now = owner(&forwarded);
+                    former.replace(now).is_none_or(|former| former != now)
+                };
+                if has_moved || asked.elapsed() > PATIENCE {
+                    // It may have waited for the lock at an owner that is none any more; the search for the next one begins now.
                     deadline = (Instant::now() + PATIENCE).min(last);
                 }
                 match answer {
@@ -232,7 +238,13 @@ mod tests {
         ) -> BoxFuture<'_, Answer> {
             self.asked.lock().unwrap().push((to, request.id));
             let answer = self.answers.lock().unwrap().pop().unwrap();
-            Box::pin(async move { answer })
+            Box::pin(async move {
+                if matches!(answer, Ok(Err(NodeError::NotOwner(_)))) {
+                    // It has waited for the lock there.
+                    tokio::time::sleep(PATIENCE * 2 / 3).await;
+                }
+                answer
+            })
         }
 
         fn power_report(
@@ -322,6 +334,8 @@ mod tests {
                 Ok(Ok(NodeAnswer::Accepted)),
                 Err(CallError::Unknown { reason: reason() }),
                 Err(CallError::NotSent { reason: reason() }),
+                Ok(Err(NodeError::NotOwner(None))),
+                Ok(Err(NodeError::NotOwner(None))),
             ]),
             asked: Mutex::default(),
         });
@@ -334,8 +348,8 @@ mod tests {
         let id = RequestId("req-1".into());
         let answer = router.request(node, id.clone(), NodeRequest::SyncNow).await;
         assert_eq!(answer, Ok(NodeAnswer::Accepted));
-        let three_times = vec![(owner, id); 3];
-        assert_eq!(*peers.asked.lock().unwrap(), three_times);
+        let five_times = vec![(owner, id); 5];
+        assert_eq!(*peers.asked.lock().unwrap(), five_times);
         // An owner that has not applied what the caller has seen does not judge his request.
         let revision = view.read().node(node).unwrap().revision;
         let registry = Registry::new(view);
