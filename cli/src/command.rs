@@ -1,5 +1,7 @@
 //! The commands of the command line that ask a running conductor.
 
+use super::baseline::BaselineArgs;
+use super::batch::Pace;
 use super::import::{IronicArgs, Move, secrets};
 use super::power::{Plan, PowerWish};
 use super::screen::repeat;
@@ -171,6 +173,18 @@ pub enum FleetCommand {
         #[arg(long, value_name = "N", default_value_t = 5)]
         failures: usize,
     },
+    /// Compare BIOS settings and firmware versions with those that machines shall have, and apply them.
+    Baseline {
+        /// The conductor.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// What to do.
+        #[command(flatten)]
+        args: BaselineArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormArgs,
+    },
     /// Move nodes from a running Ironic, or show what would be moved.
     Import {
         /// The conductor.
@@ -316,10 +330,16 @@ impl FleetCommand {
                         select: select.join(" "),
                         is_trial: dry_run,
                         is_sure: yes,
-                        at_once,
-                        failures_max: failures,
+                        pace: Pace {
+                            at_once,
+                            failures_max: failures,
+                        },
                     };
                     return admin.operator()?.power(plan, tell, warn).await;
+                }
+                Self::Baseline { admin, args, form } => {
+                    let operator = admin.operator()?;
+                    return operator.baseline(&args, form.is_json(), tell, warn).await;
                 }
                 Self::Import {
                     admin,

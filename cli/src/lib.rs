@@ -1,5 +1,7 @@
 //! The commands that ask a running conductor, on its admin endpoint. The `baton` program puts them together with those that run one.
 
+mod baseline;
+mod batch;
 mod command;
 mod doctor;
 mod import;
@@ -11,6 +13,7 @@ mod status;
 mod support;
 mod words;
 
+pub use baseline::BaselineArgs;
 pub use command::{FleetCommand, MembersCommand};
 pub use import::IronicArgs;
 pub use power::PowerWish;

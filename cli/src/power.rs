@@ -1,10 +1,10 @@
 //! `baton power`: switches many machines, some at a time, and stops by itself when too many fail.
 
+use super::batch::Pace;
 use super::nodes::Node;
 use super::screen::confirm;
 use super::{ClientError, Operator};
 use baton_model::node::power::PowerRequest;
-use futures_util::{StreamExt as _, stream};
 use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -47,15 +47,12 @@ pub(super) struct Plan {
     pub(super) is_trial: bool,
     /// Nobody is asked.
     pub(super) is_sure: bool,
-    pub(super) at_once: usize,
-    pub(super) failures_max: usize,
+    pub(super) pace: Pace,
 }
 
 /// Machines that were selected.
 struct Selected {
-    names: Vec<String>,
-    /// Words about them that somebody should see before.
-    special: Vec<String>,
+    nodes: Vec<Node>,
     /// How many are left out, since somebody may have his hands in them.
     in_maintenance: usize,
 }
@@ -67,32 +64,31 @@ impl Selected {
         let (taken, left): (Vec<Node>, Vec<Node>) = nodes
             .into_iter()
             .partition(|node| !node.is_in_maintenance || is_named(node));
-        let count = |what: &str, is: fn(&Node) -> bool| {
-            let count = taken.iter().filter(|node| is(node)).count();
-            (count > 0).then(|| format!("{count} {what}"))
-        };
-        let special = [
-            count("active", |node| node.state == "active"),
-            count("protected", |node| node.is_protected),
-            count("in maintenance", |node| node.is_in_maintenance),
-        ];
         Self {
-            special: special.into_iter().flatten().collect(),
+            nodes: taken,
             in_maintenance: left.len(),
-            names: taken.into_iter().map(|node| node.name).collect(),
         }
     }
+}
 
-    /// What is asked before they are switched.
-    fn question(&self, wish: PowerWish) -> String {
-        let special = if self.special.is_empty() {
-            String::new()
-        } else {
-            format!(" ({})", self.special.join(", "))
-        };
-        let request = wish.request();
-        format!("{request}: {} machines{special}?", self.names.len())
-    }
+/// What is asked before something is done to these machines.
+pub(super) fn question(what: &str, nodes: &[Node]) -> String {
+    let count = |what: &str, is: fn(&Node) -> bool| {
+        let count = nodes.iter().filter(|node| is(node)).count();
+        (count > 0).then(|| format!("{count} {what}"))
+    };
+    let special = [
+        count("active", |node| node.state == "active"),
+        count("protected", |node| node.is_protected),
+        count("in maintenance", |node| node.is_in_maintenance),
+    ];
+    let special: Vec<String> = special.into_iter().flatten().collect();
+    let special = if special.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", special.join(", "))
+    };
+    format!("{what}: {} machines{special}?", nodes.len())
 }
 
 impl Operator {
@@ -110,7 +106,7 @@ impl Operator {
                 selected.in_maintenance
             ));
         }
-        if selected.names.is_empty() {
+        if selected.nodes.is_empty() {
             return Err(ClientError::new(format!("no node fits `{select}`")));
         }
         Ok(selected)
@@ -140,43 +136,19 @@ impl Operator {
         tell: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let selected = self.to_switch(&plan.select, warn).await?;
-        let many = selected.names.len() > 1 && !plan.is_trial && !plan.is_sure;
-        if many && !confirm(&selected.question(plan.wish)) {
+        let nodes = self.to_switch(&plan.select, warn).await?.nodes;
+        let many = nodes.len() > 1 && !plan.is_trial && !plan.is_sure;
+        if many && !confirm(&question(&plan.wish.request().to_string(), &nodes)) {
             return Err(ClientError::new("nothing was done"));
         }
-        let names = selected.names;
         if plan.is_trial {
+            let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
             tell(&names.join("\n"));
             tell(&format!("{} machines; nothing was done", names.len()));
             return Ok(());
         }
-        let (all, mut done, mut failed) = (names.len(), 0, 0);
-        let switched = stream::iter(names)
-            .map(|name| async move { (self.switch(&name, plan.wish).await, name) })
-            .buffer_unordered(plan.at_once.max(1));
-        let mut switched = std::pin::pin!(switched);
-        while let Some((result, name)) = switched.next().await {
-            match result {
-                Ok(()) => done += 1,
-                Err(error) => {
-                    failed += 1;
-                    tell(&format!("{name}: {error}"));
-                }
-            }
-            if failed > plan.failures_max {
-                return Err(ClientError::new(format!(
-                    "stopped after {failed} failures: {done} of {all} machines are done. Requests that were sent already go on"
-                )));
-            }
-        }
-        tell(&format!("{done} of {all} machines are done"));
-        if failed > 0 {
-            return Err(ClientError::new(format!(
-                "{failed} of {all} machines failed"
-            )));
-        }
-        Ok(())
+        let switch = async |node: &Node| self.switch(&node.name, plan.wish).await;
+        plan.pace.run(&nodes, switch, tell).await
     }
 }
 
@@ -193,15 +165,18 @@ mod tests {
         });
         let all = Selected::of(read(&fleet), "*");
         assert_eq!(
-            (all.names.clone(), all.in_maintenance),
+            (
+                all.nodes.iter().map(|node| node.name.clone()).collect(),
+                all.in_maintenance
+            ),
             (vec!["a".to_owned(), "c".to_owned()], 2)
         );
         assert_eq!(
-            all.question(PowerWish::Off),
+            question("power off", &all.nodes),
             "power off: 2 machines (1 active, 1 protected)?"
         );
         let named = Selected::of(read(&fleet), "b");
-        assert!(named.names.contains(&"b".to_owned()));
+        assert!(named.nodes.iter().any(|node| node.name == "b"));
         assert_eq!(named.in_maintenance, 1, "`d` was not named");
     }
 }

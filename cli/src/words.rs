@@ -26,7 +26,7 @@ fn span(ms: &Value) -> String {
 }
 
 /// The first names of a list, which may be cut, and how many others there are.
-fn names(names: &[Value], all: u64) -> String {
+pub(super) fn names(names: &[Value], all: u64) -> String {
     let mut told: Vec<String> = names.iter().take(NAMES_MAX).map(word).collect();
     let others = all.saturating_sub(u64::try_from(told.len()).unwrap_or(u64::MAX));
     if others > 0 && !told.is_empty() {

@@ -3,6 +3,7 @@
 mod asked_for;
 mod bad_bmcs;
 mod balancer;
+mod baselines;
 mod commands;
 mod compute;
 mod configuration;

@@ -23,6 +23,7 @@ VIEWS = {
     "#/": "Needs attention",
     "#/fleet": "10 nodes",
     "#/fleet?select=maintenance%3Dyes": "1 of 10 nodes",
+    "#/baselines": "setting BootRetryEnabled" + MARKUP,
     "#/cluster": "conductor-2",
     "#/node/sim-00005": "Fan 20 RPMCritical",
     "#/node/sim-00003": MARKUP,
@@ -44,6 +45,11 @@ askers = "\n".join((docs / file).read_text() for file in ("alerts.yml", "grafana
 wanted = set(re.findall(r"baton_[a-z_]+", askers))
 missing = [name for name in wanted if f"# TYPE {name.removesuffix('_total')} " not in metrics]
 assert len(wanted) > 8 and not missing, missing
+
+settings = [{"name": "BootRetry", "value": MARKUP}]
+step = {"interface": "bios", "step": "apply_configuration", "order": 1, "args": {"settings": settings}}
+ask("/v1/runbooks", "POST", {"name": "CUSTOM_WEB", "steps": [step], "extra": {"baseline": True}})
+ask("/v1/nodes/sim-00007/traits/CUSTOM_WEB", "PUT")
 
 # The answers are those that the admin API describes.
 ask("/admin/v1/nodes/sim-00009/pin", "PUT", {"conductor": "conductor-2"})

@@ -5,6 +5,7 @@
 
 mod attention;
 mod auth;
+mod baselines;
 mod bmcs;
 mod cluster;
 mod cluster_metrics;

@@ -12,11 +12,12 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 9] = files! {
+static FILES: [(&str, &str, &str); 10] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "app.js": "text/javascript; charset=utf-8",
     "attention.js": "text/javascript; charset=utf-8",
+    "baselines.js": "text/javascript; charset=utf-8",
     "cluster.js": "text/javascript; charset=utf-8",
     "draw.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",

@@ -7,8 +7,8 @@
 
 use super::openapi::{document, operation};
 use super::{
-    Admin, attention, bmcs, cluster, compute, conductors, fleet, locks, members, nodes, pins,
-    rebalance, sensors, staleness, watch,
+    Admin, attention, baselines, bmcs, cluster, compute, conductors, fleet, locks, members, nodes,
+    pins, rebalance, sensors, staleness, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
@@ -114,6 +114,7 @@ fn of_nodes(routes: Routes) -> Routes {
         "node": "text", "pin": "text?", "conductor": "text?", "conductor_why": "text?",
         "(owner)": "text?", "(owned_by)": "text?",
     });
+    let group = json!({"count": "int", "names": ["text"]});
     let dead = json!({"instances": ["text"]});
     let which = json!({"instances": "any"});
     routes
@@ -128,6 +129,18 @@ fn of_nodes(routes: Routes) -> Routes {
                 "(owners)": ["text"], "(owner)": ["int"],
             }),
             fleet::list)
+        .get("/admin/v1/baselines?runbook&select", "Where BIOS settings and firmware versions differ from the wanted ones.",
+            json!({
+                "total": "int",
+                "baselines": [{
+                    "runbook": "text", "problem": "text?", "steps": ["text"], "not_compared": ["text"],
+                    "matching": group, "differing": group, "unknown": group, "truncated": "flag",
+                    "differences": [{"kind": "text", "name": "text", "wanted": "text", "found": "text?", "nodes": group}],
+                }],
+            }),
+            baselines::list)
+        .post("/admin/v1/nodes/{node}/firmware/read", "Reads BIOS settings and firmware versions now, and records them.",
+            Value::Null, Value::Null, baselines::read::now)
         .get("/admin/v1/summary", "Number of nodes by power state, provision state and fault",
             json!({
                 "nodes": "int", "power_state": {"*": "int"}, "provision_state": {"*": "int"}, "fault": {"*": "int"},

@@ -4,6 +4,7 @@ mod admin;
 mod agents;
 mod auth;
 mod bad_input;
+mod baselines;
 mod clients;
 mod compute;
 mod contract;

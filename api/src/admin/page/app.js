@@ -2,12 +2,13 @@
 
 import { $, ask, count, el, offline } from './draw.js';
 import { attention } from './attention.js';
+import { baselines } from './baselines.js';
 import { cluster } from './cluster.js';
 import { fleet } from './fleet.js';
 import { machine } from './machine.js';
 
 const EVERY_MS = 2000;
-const VIEWS = { '': attention, fleet, cluster, node: machine };
+const VIEWS = { '': attention, fleet, baselines, cluster, node: machine };
 
 let view = null;
 let others = [];

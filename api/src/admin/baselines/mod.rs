@@ -1,0 +1,184 @@
+//! `GET /admin/v1/baselines`: where machines differ from the runbooks that have `extra.baseline`. It compares records, and asks
+//! no BMC; `read` renews the records.
+
+pub(super) mod read;
+mod wanted;
+
+use self::wanted::Wanted;
+use super::Admin;
+use super::error::AdminError;
+use super::fleet::{each_node, name};
+use super::select::Selector;
+use crate::http::reply::Reply;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use baton_model::node::record::NodeRecord;
+use baton_model::object::{Kind, Object, runbook};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Baselines in one answer: a few for each model of a large fleet.
+const BASELINES_MAX: usize = 200;
+/// Differences listed for a baseline, the most common first: more than anybody reads.
+const DIFFERENCES_MAX: usize = 200;
+/// Values that are told apart for one setting. An asset tag has another one on each machine.
+const VALUES_MAX: usize = 10;
+/// Names of nodes, and characters of a value, that fit into a row.
+const NAMES_MAX: usize = 8;
+const CHARS_MAX: usize = 100;
+
+/// Parameters.
+#[derive(Deserialize)]
+pub(super) struct Wish {
+    runbook: Option<String>,
+    #[serde(default)]
+    select: String,
+}
+
+/// A node with its recorded BIOS settings and firmware versions.
+type Machine = (Arc<NodeRecord>, [Option<Arc<Object>>; 2]);
+
+/// Nodes that have something in common.
+#[derive(Default, Serialize)]
+struct Group {
+    count: usize,
+    names: Vec<Box<str>>,
+}
+
+impl Group {
+    fn add(&mut self, node: &NodeRecord, names_max: usize) {
+        self.count += 1;
+        if self.names.len() < names_max {
+            self.names.push(name(node));
+        }
+    }
+}
+
+fn short(text: &str) -> String {
+    text.chars().take(CHARS_MAX).collect()
+}
+
+/// The report on one baseline. `body` is that of the runbook.
+async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usize) -> Value {
+    let steps = runbook::steps(runbook);
+    let read = Wanted::all(&body["extra"]["baseline"], &steps);
+    let problem = read.as_ref().err().copied();
+    let (mut wanted, passwords) = read.unwrap_or_default();
+    // As `runbook::suits`, which would parse the runbook for each node.
+    let traits = body["traits"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
+    let traits: Vec<&str> = traits.chain(runbook.name.as_deref()).collect();
+    let [mut matching, mut differing, mut unknown] = <[Group; 3]>::default();
+    let mut values: Vec<BTreeMap<Option<String>, Group>> =
+        wanted.iter().map(|_| BTreeMap::new()).collect();
+    let mut truncated = false;
+    for (node, [bios, firmware]) in machines {
+        tokio::task::coop::consume_budget().await;
+        if problem.is_some() || !node.traits.iter().any(|one| traits.contains(&&**one)) {
+            continue;
+        }
+        let table = |one: &Wanted| if one.is_firmware { firmware } else { bios };
+        let (mut differs, mut is_known) = (false, true);
+        for (one, values) in wanted.iter_mut().zip(&mut values) {
+            let Some(table) = table(one) else {
+                is_known = false;
+                continue;
+            };
+            let found = one.found_in(&table.body);
+            if found.as_deref().is_some_and(|found| one.is(found)) {
+                continue;
+            }
+            differs = true;
+            let found = found.as_deref().map(short);
+            if values.len() < VALUES_MAX || values.contains_key(&found) {
+                values.entry(found).or_default().add(node, NAMES_MAX);
+            } else {
+                truncated = true;
+            }
+        }
+        match (is_known, differs) {
+            (false, _) => unknown.add(node, names_max),
+            (true, true) => differing.add(node, names_max),
+            (true, false) => matching.add(node, names_max),
+        }
+    }
+    let rows = wanted.iter().zip(values);
+    let mut rows: Vec<_> = rows
+        .flat_map(|(one, values)| values.into_iter().map(move |row| (one, row)))
+        .collect();
+    rows.sort_by_key(|(_, (_, nodes))| Reverse(nodes.count));
+    truncated |= rows.len() > DIFFERENCES_MAX;
+    let rows = rows.iter().take(DIFFERENCES_MAX).map(|(one, (found, nodes))| {
+        let kind = if one.is_firmware { "firmware" } else { "setting" };
+        json!({"kind": kind, "name": short(&one.name), "wanted": short(&one.value), "found": found, "nodes": nodes})
+    });
+    let steps = steps.iter().map(|step| {
+        ["interface", "step"]
+            .map(|key| step[key].as_str().unwrap_or_default())
+            .join(".")
+    });
+    json!({
+        "runbook": runbook.name, "problem": problem, "steps": steps.collect::<Value>(), "not_compared": passwords,
+        "matching": matching, "differing": differing, "unknown": unknown,
+        "differences": rows.collect::<Value>(), "truncated": truncated,
+    })
+}
+
+/// See the module.
+pub(super) async fn list(
+    State(admin): State<Arc<Admin>>,
+    Query(wish): Query<Wish>,
+) -> Result<Reply, AdminError> {
+    let selector = Selector::parse(&wish.select)
+        .map_err(|text| AdminError::new(StatusCode::BAD_REQUEST, format!("select: {text}")))?;
+    let state = &admin.ports.state;
+    let runbooks: Vec<_> = state
+        .read()
+        .objects()
+        .after(Kind::Runbook, None)
+        .cloned()
+        .collect();
+    let mut marked = Vec::new();
+    for runbook in runbooks {
+        if wish.runbook.is_some() && wish.runbook.as_deref() != runbook.name.as_deref() {
+            continue;
+        }
+        let body = Value::Object(runbook.body.to_map());
+        // A project can edit its own runbooks, and must not choose what an operator runs on the machines of others.
+        if body["owner"].is_null()
+            && !matches!(body["extra"]["baseline"], Value::Null | Value::Bool(false))
+        {
+            marked.push((runbook, body));
+        }
+    }
+    if let Some(name) = wish.runbook.as_deref().filter(|_| marked.is_empty()) {
+        let text = format!(
+            "There is no baseline {}. A baseline is a runbook with extra.baseline and without an owner.",
+            short(name)
+        );
+        return Err(AdminError::new(StatusCode::NOT_FOUND, text));
+    }
+    let now = admin.ports.env.clock.wall();
+    let mut machines: Vec<Machine> = Vec::new();
+    each_node(state, |state, node| {
+        if !node.traits.is_empty() && selector.fits(state, node, now) {
+            let table = |kind| state.objects().get(kind, node.id.0).cloned();
+            machines.push((Arc::clone(node), [Kind::Bios, Kind::Firmware].map(table)));
+        }
+    });
+    machines.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
+    let names_max = wish.runbook.map_or(NAMES_MAX, |_| machines.len());
+    let mut baselines = Vec::new();
+    for (runbook, body) in marked.iter().take(BASELINES_MAX) {
+        baselines.push(compare(runbook, body, &machines, names_max).await);
+    }
+    Ok(Reply::of(
+        &json!({"total": marked.len(), "baselines": baselines}),
+    ))
+}

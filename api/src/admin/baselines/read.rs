@@ -1,0 +1,76 @@
+//! `POST /admin/v1/nodes/{node}/firmware/read`: finds what was changed at the machine.
+
+use crate::admin::Admin;
+use crate::admin::error::AdminError;
+use crate::http::reply::Reply;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use baton_model::machine::{Answer, Call, Findings};
+use baton_model::node::record::NodeRecord;
+use baton_model::object::Kind;
+use baton_model::port::node::{NodeAnswer, NodeRequest};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Together 10 s: a write takes milliseconds, but may wait for a power state read or an election.
+const LOOKS_MAX: u32 = 200;
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
+    let tables = [
+        (Kind::Bios, &node.interfaces.bios, &found.bios, "value"),
+        (
+            Kind::Firmware,
+            &node.interfaces.firmware,
+            &found.firmware,
+            "current_version",
+        ),
+    ];
+    tables.into_iter().all(|(kind, interface, found, field)| {
+        let Some(found) = found.as_ref().filter(|_| &**interface == "redfish") else {
+            return true;
+        };
+        let kept = admin
+            .ports
+            .state
+            .read()
+            .objects()
+            .get(kind, node.id.0)
+            .cloned();
+        let kept = kept.map(|kept| kept.body.to_map()).unwrap_or_default();
+        found
+            .to_map()
+            .iter()
+            .all(|(name, row)| kept.get(name).is_some_and(|kept| kept[field] == row[field]))
+    })
+}
+
+/// Answers when this conductor has the values in its records, so that the next comparison sees them.
+pub(in crate::admin) async fn now(
+    State(admin): State<Arc<Admin>>,
+    Path(ident): Path<String>,
+) -> Result<Reply, AdminError> {
+    let node = admin.node(&ident)?;
+    // The values would be recorded after the work, which may have changed them.
+    if node.is_locked() {
+        let text = format!("Node {ident} is locked; try again when its work is done.");
+        return Err(AdminError::new(StatusCode::CONFLICT, text));
+    }
+    let question = NodeRequest::Ask(Call::ReadFirmware);
+    let asked = admin
+        .ports
+        .nodes
+        .request(node.id, admin.request_id(), question);
+    if let NodeAnswer::Machine(answer) = asked.await?
+        && let Answer::Firmware(found) = *answer
+    {
+        for _ in 0..LOOKS_MAX {
+            if is_recorded(&admin, &node, &found) {
+                return Ok(Reply::accepted(None));
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+    let text = "The answer of the BMC is not recorded yet; try again.";
+    Err(AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text))
+}

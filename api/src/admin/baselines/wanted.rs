@@ -1,0 +1,136 @@
+//! What a runbook wants of its machines, and what a machine has instead.
+
+use baton_model::json::Json;
+use baton_model::mask::is_secret_key;
+use baton_model::node::bios::as_text;
+use baton_model::node::steps::is_for_children;
+use serde_json::{Deserializer, Value};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Bytes by which serial numbers and the like move a setting between two machines of one model.
+const NEAR: usize = 256;
+
+const SHAPE: &str =
+    r#"extra.baseline must be true, or versions as texts, such as {"bios": "2.19.1"}"#;
+
+/// One BIOS setting, or the version of one component.
+pub(super) struct Wanted {
+    pub(super) is_firmware: bool,
+    pub(super) name: String,
+    pub(super) value: String,
+    /// How its row begins in a node's table.
+    key: String,
+    /// Where the last table had it.
+    place: usize,
+}
+
+fn text(value: &Value) -> Option<String> {
+    Some(as_text(value)?.as_str().unwrap_or_default().to_owned())
+}
+
+fn is_password(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    is_secret_key(&name)
+        || ["pwd", "passwd", "pswd"]
+            .iter()
+            .any(|part| name.contains(part))
+}
+
+impl Wanted {
+    /// All that `extra.baseline` and the steps name; and the names of passwords, which are left out.
+    pub(super) fn all(
+        mark: &Value,
+        steps: &[Value],
+    ) -> Result<(Vec<Self>, BTreeSet<String>), &'static str> {
+        if !mark.is_object() && *mark != true {
+            return Err(SHAPE);
+        }
+        let (mut all, mut passwords) = (BTreeMap::new(), BTreeSet::new());
+        for (name, version) in mark.as_object().into_iter().flatten() {
+            all.insert(
+                (true, name.as_str()),
+                version.as_str().ok_or(SHAPE)?.to_owned(),
+            );
+        }
+        for step in steps {
+            if step["interface"] != "bios"
+                || step["step"] != "apply_configuration"
+                || is_for_children(step)
+            {
+                continue;
+            }
+            for setting in step["args"]["settings"].as_array().into_iter().flatten() {
+                let both = setting["name"]
+                    .as_str()
+                    .zip(setting.get("value").and_then(text));
+                let (name, value) = both.ok_or("each BIOS setting needs a name and a value")?;
+                if is_password(name) {
+                    passwords.insert(name.to_owned());
+                } else {
+                    all.insert((false, name), value);
+                }
+            }
+        }
+        if all.is_empty() {
+            return Err("the runbook has no BIOS setting or firmware version that can be compared");
+        }
+        let all = all.into_iter().map(|((is_firmware, name), value)| Self {
+            is_firmware,
+            name: name.to_owned(),
+            value,
+            key: format!("{}:{{", Value::from(name)),
+            place: 0,
+        });
+        Ok((all.collect(), passwords))
+    }
+
+    /// Its value in a node's table. The tables of 10,000 servers are 400 MB of compact JSON, so only this row is parsed, and the
+    /// search begins where the last table had it.
+    pub(super) fn found_in(&mut self, table: &Json) -> Option<String> {
+        let table = table.as_str();
+        let search = |start: usize| {
+            let rest = table.get(start..).filter(|rest| rest.contains(&self.key))?;
+            let mut places = rest.match_indices(&self.key).map(|(at, _)| start + at);
+            // A quote within a text has a backslash before it.
+            places.find(|at| table[..*at].ends_with(['{', ',']))
+        };
+        self.place = search(self.place.saturating_sub(NEAR)).or_else(|| search(0))?;
+        let row = Deserializer::from_str(&table[self.place + self.key.len() - 1..]);
+        let row: Value = row.into_iter().next()?.ok()?;
+        text(row.get(if self.is_firmware {
+            "current_version"
+        } else {
+            "value"
+        })?)
+    }
+
+    /// Whether this value is the wanted one. As in the step, a boolean may be written in either case.
+    pub(super) fn is(&self, found: &str) -> bool {
+        found == self.value
+            || matches!(found, "True" | "False") && found.eq_ignore_ascii_case(&self.value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::{btree_map, vec};
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+    use serde_json::json;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #[test]
+        fn the_search_finds_what_a_parser_finds(
+            name in r#"[aé",\\]{1,2}"#,
+            tables in vec(btree_map(r#"[aé",\\]{1,3}"#, r#"[aé":,{}\\]{0,20}"#, 0..30), 3),
+        ) {
+            let (mut all, _) = Wanted::all(&json!({&name: "1"}), &[]).expect("a baseline");
+            for table in tables {
+                let rows = table.iter().map(|(name, version)| (name.clone(), json!({"current_version": version})));
+                prop_assert_eq!(all[0].found_in(&Json::from_map(&rows.collect())), table.get(&name).cloned());
+            }
+        }
+    }
+}

@@ -1,0 +1,46 @@
+// Where machines differ from the BIOS settings and firmware versions that they shall have.
+
+import { ask, count, drawer, el, heading, node, section, table } from './draw.js';
+
+/** A comparison looks at every node, and settings seldom change. */
+const EVERY_MS = 10000;
+const HEAD = [['Nodes', 'number'], ['What'], ['Found', 'mono'], ['Wanted', 'mono'], ['Names', 'wrap']];
+
+const names = (group) => [
+  group.names.map((name) => [node(name), ' ']),
+  group.count > group.names.length && `and ${count(group.count - group.names.length)} more`,
+].flat();
+
+const note = (...words) => el('p', { class: 'none' }, ...words);
+
+const baseline = (one) => {
+  if (one.problem) return section(one.runbook, null, note(el('span', { class: 'bad-text' }, one.problem)));
+  const rows = one.differences.map((row) =>
+    [count(row.nodes.count), `${row.kind} ${row.name}`, row.found ?? '(missing)', row.wanted, names(row.nodes)]);
+  return section(one.runbook, ['matching', 'differing', 'unknown'].map((key) => `${count(one[key].count)} ${key}`).join(' · '),
+    table(HEAD, rows, 'No difference is known.'),
+    one.truncated && note('There are more differences than these.'),
+    one.unknown.count > 0 && note('No values are recorded for ', names(one.unknown)),
+    one.not_compared.length > 0 && note(`Passwords are not compared: ${one.not_compared.join(', ')}`),
+    one.differing.count > 0 && note('To change the machines: ', el('code', {}, `baton baseline --apply ${one.runbook} '*'`)));
+};
+
+export const baselines = ({ root }) => {
+  const draw = drawer();
+  let due = 0;
+  let isOpen = true;
+  root.replaceChildren(heading('Baselines'));
+  return {
+    close() { isOpen = false; },
+    async refresh() {
+      if (Date.now() < due) return;
+      const told = await ask('/admin/v1/baselines');
+      due = Date.now() + EVERY_MS;
+      if (!isOpen) return;
+      draw(told, () => root.replaceChildren(heading('Baselines'), ...told.baselines.map(baseline), told.total === 0
+        ? el('p', {}, 'No runbook is a baseline. To compare machines with one: ', el('code', {}, 'baremetal runbook set RUNBOOK --extra baseline=true'))
+        : el('p', {}, told.total > told.baselines.length && `${count(told.baselines.length)} of ${count(told.total)} baselines. `,
+          'These are recorded values. ', el('code', {}, 'baton baseline --read'), ' finds what was changed at the machines.')));
+    },
+  };
+};

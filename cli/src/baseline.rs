@@ -1,0 +1,328 @@
+//! `baton baseline`: shows where machines differ from a runbook, and runs it on those that do.
+
+use super::batch::Pace;
+use super::nodes::Node;
+use super::power::question;
+use super::screen::confirm;
+use super::status::{columns, word};
+use super::{ClientError, Operator, list, words};
+use futures_util::{StreamExt as _, stream};
+use hyper::Method;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How long one provision action may take. Conductors end work that hangs; erasing disks takes many hours.
+const LIMIT: Duration = Duration::from_secs(24 * 3600);
+
+/// BMCs that are read at the same time: as many as `baton power` switches.
+const READS_AT_ONCE: usize = 50;
+
+/// What is compared, and whether it is changed.
+#[derive(Debug, clap::Args)]
+pub struct BaselineArgs {
+    /// Names of nodes, such as `rack1-*`, and words that they have to fit, such as `state=available`. Default without `--apply`: all.
+    select: Vec<String>,
+    /// Show only this baseline.
+    #[arg(long)]
+    runbook: Option<String>,
+    /// Ask the BMCs first, to find what was changed at the machines.
+    #[arg(long)]
+    read: bool,
+    /// Ask the BMCs, show the differences, and run this runbook on the machines that differ. They restart.
+    #[arg(long, value_name = "RUNBOOK", conflicts_with_all = ["runbook", "json", "output"])]
+    apply: Option<String>,
+    /// Also change active machines that are not named.
+    #[arg(long, requires = "apply", conflicts_with = "runbook")]
+    active: bool,
+    /// Only show what would change.
+    #[arg(long, requires = "apply", conflicts_with = "runbook")]
+    dry_run: bool,
+    /// Do not ask before machines are changed.
+    #[arg(long, short, requires = "apply", conflicts_with = "runbook")]
+    yes: bool,
+    /// Machines that are changed at the same time.
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    at_once: usize,
+    /// Failures that are tolerated. After one more, no further machine is changed.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    failures: usize,
+}
+
+impl BaselineArgs {
+    fn why_not(&self, node: &Node) -> Option<&'static str> {
+        match node.state.as_str() {
+            state if !["manageable", "available", "active"].contains(&state) => {
+                Some("not manageable, available or active")
+            }
+            _ if self.select.contains(&node.name) => None,
+            _ if node.is_in_maintenance => Some("in maintenance and not named"),
+            _ if node.is_protected => Some("protected and not named"),
+            "active" if !self.active => Some("active and not named (see --active)"),
+            _ => None,
+        }
+    }
+}
+
+fn joined(texts: &Value) -> String {
+    list(texts).iter().map(word).collect::<Vec<_>>().join(", ")
+}
+
+fn members(group: &Value) -> impl Iterator<Item = String> {
+    list(&group["names"]).iter().map(word)
+}
+
+/// One baseline, with a row for each difference.
+fn describe(one: &Value) -> String {
+    let runbook = word(&one["runbook"]);
+    if let Some(problem) = one["problem"].as_str() {
+        return format!("{runbook}: {problem}");
+    }
+    let names =
+        |group: &Value| words::names(list(&group["names"]), group["count"].as_u64().unwrap_or(0));
+    let counts =
+        ["matching", "differing", "unknown"].map(|key| format!("{} {key}", one[key]["count"]));
+    let mut lines = vec![format!("{runbook}: {}", counts.join(", "))];
+    let mut rows = vec![["NODES", "WHAT", "FOUND", "WANTED", "NAMES"].map(str::to_owned)];
+    rows.extend(list(&one["differences"]).iter().map(|row| {
+        let text = |key: &str| {
+            row[key]
+                .as_str()
+                .unwrap_or("(missing)")
+                .replace(char::is_control, " ")
+        };
+        let what = format!("{} {}", text("kind"), text("name"));
+        [
+            row["nodes"]["count"].to_string(),
+            what,
+            text("found"),
+            text("wanted"),
+            names(&row["nodes"]),
+        ]
+    }));
+    if rows.len() > 1 {
+        lines.push(columns(&rows).trim_end().to_owned());
+    }
+    if one["truncated"] == true {
+        lines.push("there are more differences; select fewer nodes to see them".to_owned());
+    }
+    for (what, which) in [
+        ("no values are recorded", names(&one["unknown"])),
+        ("passwords are not compared", joined(&one["not_compared"])),
+    ] {
+        lines.extend((!which.is_empty()).then(|| format!("{what}: {which}")));
+    }
+    lines.join("\n")
+}
+
+impl Operator {
+    async fn compare(&self, runbook: Option<&str>, select: &str) -> Result<Value, ClientError> {
+        let query = form_urlencoded::Serializer::new(String::new())
+            .append_pair("select", select)
+            .extend_pairs(runbook.map(|name| ("runbook", name)))
+            .finish();
+        self.get(&format!("/admin/v1/baselines?{query}")).await
+    }
+
+    async fn read_firmware(&self, node: &Node) -> Result<(), ClientError> {
+        let path = format!("/admin/v1/nodes/{}/firmware/read", node.name);
+        self.post(&path, json!({})).await.map(drop)
+    }
+
+    /// Asks for a provision action, and waits until the node is in the state `end`.
+    async fn provision_until(
+        &self,
+        node: &Node,
+        body: Value,
+        end: &str,
+    ) -> Result<(), ClientError> {
+        let path = format!("/v1/nodes/{}", node.name);
+        self.ask(Method::PUT, &format!("{path}/states/provision"), Some(body))
+            .await?;
+        // A failed node keeps its target.
+        let rests = |now: &Value| {
+            now["reservation"].is_null()
+                && (now["target_provision_state"].is_null()
+                    || word(&now["provision_state"]).ends_with("failed"))
+        };
+        let now = self.until(&path, LIMIT, rests).await?;
+        let [state, error] = ["provision_state", "last_error"].map(|key| word(&now[key]));
+        if state == end {
+            return Ok(());
+        }
+        Err(ClientError::new(format!("{state}: {error}")))
+    }
+
+    /// Runs the runbook on one machine, checks the result, and brings the node back to its state.
+    async fn conform(&self, node: &Node, runbook: &str) -> Result<(), ClientError> {
+        // Its turn may come hours after the question.
+        let now = self.get(&format!("/v1/nodes/{}", node.name)).await?;
+        let is_available = node.state == "available";
+        if now["provision_state"] != node.state
+            || now["maintenance"] != node.is_in_maintenance
+            || now["protected"] != node.is_protected
+        {
+            return Err(ClientError::new(
+                "left alone: its state has changed since it was selected",
+            ));
+        }
+        if is_available {
+            if !now["instance_uuid"].is_null() {
+                return Err(ClientError::new(
+                    "left alone: it is reserved for an instance",
+                ));
+            }
+            self.provision_until(node, json!({"target": "manage"}), "manageable")
+                .await?;
+        }
+        let (verb, end) = if node.state == "active" {
+            ("service", "active")
+        } else {
+            ("clean", "manageable")
+        };
+        self.provision_until(node, json!({"target": verb, "runbook": runbook}), end)
+            .await?;
+        self.read_firmware(node).await?;
+        let after = self.compare(Some(runbook), &word(&now["uuid"])).await?;
+        if after["baselines"][0]["matching"]["count"] != 1 {
+            return Err(ClientError::new(format!(
+                "the runbook has run, but the machine still differs; the node is {end}"
+            )));
+        }
+        if is_available {
+            self.provision_until(node, json!({"target": "provide"}), "available")
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Shows the differences, and applies a baseline if that is wanted.
+    pub(super) async fn baseline(
+        &self,
+        args: &BaselineArgs,
+        json: bool,
+        tell: &dyn Fn(&str),
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let select = args.select.join(" ");
+        if args.apply.is_some() && select.trim().is_empty() {
+            return Err(ClientError::new(
+                "nothing is selected; `*` selects all nodes of the baseline",
+            ));
+        }
+        let runbook = args.apply.as_deref().or(args.runbook.as_deref());
+        let mut nodes = self.selected(&select, warn).await?;
+        let mut report = self.compare(runbook, &select).await?;
+        let mut unread = BTreeSet::new();
+        if args.read || args.apply.is_some() {
+            let mut all = BTreeSet::new();
+            for one in list(&report["baselines"]) {
+                let whole = self.compare(one["runbook"].as_str(), &select).await?;
+                for key in ["matching", "differing", "unknown"] {
+                    all.extend(members(&whole["baselines"][0][key]));
+                }
+            }
+            nodes.retain(|node| all.contains(&node.name));
+            let mut reads = stream::iter(&nodes)
+                .map(|node| async move { (node, self.read_firmware(node).await) })
+                .buffer_unordered(READS_AT_ONCE);
+            while let Some((node, result)) = reads.next().await {
+                if let Err(error) = result {
+                    warn(&format!("{} was not read: {error}", node.name));
+                    unread.insert(node.name.clone());
+                }
+            }
+            report = self.compare(runbook, &select).await?;
+        } else if !json && report["total"] != 0 {
+            warn("these are recorded values; --read finds what was changed at the machines");
+        }
+        let all = list(&report["baselines"]);
+        if report["total"] != all.len() {
+            warn(&format!(
+                "{} of {} baselines; name another one with --runbook",
+                all.len(),
+                report["total"]
+            ));
+        }
+        tell(&match all {
+            _ if json => format!("{report:#}"),
+            [] => "no runbook is a baseline; mark one with `baremetal runbook set RUNBOOK --extra baseline=true`".to_owned(),
+            _ => all.iter().map(describe).collect::<Vec<_>>().join("\n\n"),
+        });
+        if args.apply.is_some() {
+            self.apply_baseline(args, &report["baselines"][0], nodes, &unread, tell)
+                .await?;
+        }
+        match unread.len() {
+            0 => Ok(()),
+            count => Err(ClientError::new(format!("{count} BMCs were not read"))),
+        }
+    }
+
+    /// Changes those of the nodes that differ and were just read, after a question.
+    async fn apply_baseline(
+        &self,
+        args: &BaselineArgs,
+        baseline: &Value,
+        mut nodes: Vec<Node>,
+        unread: &BTreeSet<String>,
+        tell: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let runbook = word(&baseline["runbook"]);
+        if nodes.is_empty() {
+            return Err(ClientError::new(format!(
+                "no selected node is compared with {runbook}"
+            )));
+        }
+        let differing: BTreeSet<String> = members(&baseline["differing"]).collect();
+        nodes.retain(|node| differing.contains(&node.name));
+        let mut left: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
+        nodes.retain(|node| {
+            let why = args
+                .why_not(node)
+                .or(unread.contains(&node.name).then_some("BMC not read"));
+            if let Some(why) = why {
+                left.entry(why).or_default().push(node.name.as_str().into());
+            }
+            why.is_none()
+        });
+        for (why, names) in left {
+            tell(&format!(
+                "left out, {why}: {}",
+                words::names(&names, names.len() as u64)
+            ));
+        }
+        if nodes.is_empty() {
+            tell("no machine is to be changed");
+            return Ok(());
+        }
+        let names: Value = nodes.iter().map(|node| node.name.as_str()).collect();
+        tell(&format!(
+            "steps: {}\nmachines: {}",
+            joined(&baseline["steps"]),
+            joined(&names)
+        ));
+        if nodes.iter().any(|node| node.state == "available") {
+            tell(
+                "available nodes are provided again afterwards, with automated cleaning if it is on",
+            );
+        }
+        if args.dry_run {
+            tell("nothing was done");
+            return Ok(());
+        }
+        if !args.yes && !confirm(&question(&format!("run {runbook} and restart"), &nodes)) {
+            return Err(ClientError::new("nothing was done"));
+        }
+        let pace = Pace {
+            at_once: args.at_once,
+            failures_max: args.failures,
+        };
+        pace.run(
+            &nodes,
+            async |node| Box::pin(self.conform(node, &runbook)).await,
+            tell,
+        )
+        .await
+    }
+}

@@ -1,0 +1,133 @@
+//! A runbook as a baseline: differences are found, shown and removed.
+
+use crate::support::{BATON, Client, Dev, eventually, get};
+use serde_json::json;
+use std::process::Command;
+
+#[test]
+fn machines_are_compared_with_a_baseline_and_brought_to_it() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start(6, data.path());
+    let mut client = Client::start(&dev, 1);
+    let mut baremetal = |line: &str| client.run(&line.split(' ').collect::<Vec<_>>());
+    let baton = |line: &str, succeeds: bool, wanted: &[&str]| {
+        let admin = format!("127.0.0.1:{}", dev.admin(1));
+        let mut command = Command::new(BATON);
+        command
+            .args(["baseline", "--admin", &admin])
+            .args(line.split(' '));
+        let out = command.output().expect("baton starts");
+        let said = String::from_utf8([out.stdout, out.stderr].concat()).expect("text");
+        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(out.status.success(), succeeds, "{line}: {said}");
+        assert!(
+            wanted.iter().all(|part| said.contains(part)) && !said.contains("hunter2"),
+            "{line}: {said}"
+        );
+    };
+    let reaches = |name: &str, state: &str| {
+        eventually(state, || {
+            let node = get(dev.api(1), &format!("/v1/nodes/{name}"))?;
+            (node["provision_state"] == state && node["reservation"].is_null()).then_some(())
+        });
+    };
+    for (runbook, settings) in [
+        (
+            "CUSTOM_WEB",
+            [("BootRetry", "Disabled"), ("ProcVirtualization", "true")],
+        ),
+        ("CUSTOM_ODD", [("Colour", "red"), ("SetupPwd", "hunter2")]),
+    ] {
+        let settings = settings.map(|(name, value)| json!({"name": name, "value": value}));
+        let steps = json!([{"interface": "bios", "step": "apply_configuration", "order": 1, "args": {"settings": settings}}]);
+        baremetal(&format!(
+            "runbook create --name {runbook} --steps {steps} --extra baseline=true"
+        ));
+    }
+    // These speak Redfish.
+    for number in [3, 4, 5] {
+        baremetal(&format!(
+            "node add trait sim-0000{number} CUSTOM_WEB CUSTOM_ODD"
+        ));
+    }
+    baremetal("node add trait sim-00000 CUSTOM_ODD");
+    baremetal("node maintenance set sim-00005");
+    baremetal("node manage sim-00003");
+    reaches("sim-00003", "manageable");
+    baremetal("node adopt sim-00003");
+    reaches("sim-00003", "active");
+
+    let row = "3 setting BootRetry Enabled Disabled sim-00003, sim-00004, sim-00005";
+    baton(
+        "--read",
+        false,
+        &[row, "Colour (missing) red", "recorded: sim-00000"],
+    );
+    baton("--json", true, &[r#""not_compared": [ "SetupPwd" ]"#]);
+    baton("--apply CUSTOM_WEB", false, &["nothing is selected"]);
+    baton(
+        "--apply CUSTOM_WEB * --dry-run",
+        true,
+        &["nothing was done"],
+    );
+    let left = [row, "--active): sim-00003", "not named: sim-00005"];
+    baton("--apply CUSTOM_WEB *", true, &left);
+    reaches("sim-00004", "available");
+    baremetal("node set sim-00003 --protected");
+    baton(
+        "--apply CUSTOM_WEB * --active",
+        true,
+        &["protected and not named"],
+    );
+    baton("--apply CUSTOM_WEB sim-00003", true, &["1 of 1 machines"]);
+    baton("*", true, &["WEB: 2 matching, 1 differing, 0 unknown"]);
+
+    // A setting is changed at the machine.
+    let node = get(dev.api(1), "/v1/nodes/sim-00004").expect("the node");
+    let info = |key: &str| node["driver_info"][key].as_str().expect("a text");
+    let url = format!(
+        "{}{}/Bios/Settings",
+        info("redfish_address"),
+        info("redfish_system_id")
+    );
+    let mut curl = Command::new("curl");
+    curl.args([
+        "-fsS",
+        "--noproxy",
+        "*",
+        "-u",
+        "admin:password",
+        "-X",
+        "PATCH",
+        &url,
+    ]);
+    curl.args([
+        "--cacert",
+        info("redfish_verify_ca"),
+        "--json",
+        r#"{"Attributes": {"ProcVirtualization": false}}"#,
+    ]);
+    assert!(curl.status().expect("curl starts").success());
+    baremetal("node reboot sim-00004");
+    reaches("sim-00004", "available");
+    baton("--read sim-00004", true, &["ProcVirtualization False true"]);
+
+    // No step brings this version, so the second machine is not tried.
+    baremetal(r#"runbook set CUSTOM_WEB --extra baseline={"bmc":"99"}"#);
+    let stops = [
+        "2 firmware bmc",
+        "still differs",
+        "after 1 failures: 0 of 2",
+    ];
+    baton(
+        "--apply CUSTOM_WEB sim-00004 sim-00003 --at-once 1",
+        false,
+        &stops,
+    );
+    baton("--apply CUSTOM_ODD sim-00004", false, &["clean failed: "]);
+    baremetal("runbook set CUSTOM_ODD --extra baseline=7");
+    baton("--apply CUSTOM_ODD *", false, &["must be true"]);
+    baremetal("runbook set CUSTOM_ODD --owner tenant");
+    baton("--apply CUSTOM_ODD *", false, &["no baseline CUSTOM_ODD"]);
+    dev.stop();
+}
