@@ -86,6 +86,7 @@ impl Process {
             periods: config.session_periods(),
             prefix: config.block_prefix(),
             race_window: config.notifier.race_window,
+            consoles: Some(config.console.clone()),
             runtime: io.clone(),
             bmc_runtime: runtimes.bmc().clone(),
         };

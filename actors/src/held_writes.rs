@@ -8,6 +8,7 @@
 use baton_model::driver::BmcTarget;
 use baton_model::machine::{Answer, BmcError, Call};
 use baton_model::port::BoxFuture;
+use baton_model::port::console::Terminal;
 use baton_model::port::machine::Machines;
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -88,12 +89,12 @@ impl Machines for HeldWrites {
         })
     }
 
-    fn listen<'a>(
+    fn console<'a>(
         &'a self,
         target: &'a BmcTarget,
-        tell: &'a (dyn Fn(String) + Send + Sync),
+        terminal: &'a dyn Terminal,
     ) -> BoxFuture<'a, ()> {
-        self.inner.listen(target, tell)
+        self.inner.console(target, terminal)
     }
 
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {

@@ -4,6 +4,7 @@
 //! leave, and the notifier actor tells the compute service what changed. [`Conductor::start`] puts them together.
 
 pub mod conductor;
+mod console;
 mod feed;
 #[cfg(feature = "testkit")]
 mod held_writes;

@@ -1,10 +1,10 @@
 //! What all actors of one conductor share: its ports, options, session and lease.
 
+use crate::console::Consoles;
 use crate::sync_pool::SyncPoolActor;
 use actix::Addr;
 use baton_model::boot_times::BootTimes;
 use baton_model::command::Session;
-use baton_model::driver::BmcTarget;
 use baton_model::env::{Env, Mono};
 use baton_model::freshness::Freshness;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId};
@@ -14,16 +14,13 @@ use baton_model::pool::BlockPrefix;
 use baton_model::port::agent::Agents;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
-use baton_model::port::machine::Machines;
 use baton_model::port::node::{EndedWork, NodeGateway};
 use baton_model::state::StateView;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
-use tokio::runtime::Handle;
 use tokio::sync::mpsc::{self, Receiver, Sender};
-use tokio_util::task::AbortOnDropHandle;
 
 /// Ended work that nobody has fetched yet; what comes on top is not told.
 const ENDED_MAX: usize = 1000;
@@ -153,7 +150,7 @@ pub struct Shared {
     pub(crate) corrected: AtomicU64,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     agents: OnceLock<Arc<dyn Agents>>,
-    consoles: OnceLock<(Arc<dyn Machines>, Handle)>,
+    pub(crate) consoles: OnceLock<Arc<Consoles>>,
     ended: OnceLock<Sender<EndedWork>>,
 }
 
@@ -216,23 +213,6 @@ impl Shared {
     #[must_use]
     pub fn agents(&self) -> Option<Arc<dyn Agents>> {
         self.agents.get().cloned()
-    }
-
-    /// The way to the serial consoles of machines, and where they are read; the first stands.
-    pub fn set_consoles(&self, machines: Arc<dyn Machines>, runtime: Handle) {
-        drop(self.consoles.set((machines, runtime)));
-    }
-
-    /// Reads the serial console of a machine until the handle is dropped.
-    #[must_use]
-    pub fn listen(
-        &self,
-        target: BmcTarget,
-        tell: impl Fn(String) + Send + Sync + 'static,
-    ) -> Option<AbortOnDropHandle<()>> {
-        let (machines, runtime) = self.consoles.get().cloned()?;
-        let listening = async move { machines.listen(&target, &tell).await };
-        Some(AbortOnDropHandle::new(runtime.spawn(listening)))
     }
 
     /// Tells of all work that ends from now on, to whoever asks first.

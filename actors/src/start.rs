@@ -4,6 +4,7 @@
 //! What comes before is the cluster member, whose changes the [`Feeds`] hear; what comes after are the listeners.
 
 use crate::conductor::{ConductorActor, Drain, Placement, Profile, Registry, Reloaded, Stop};
+use crate::console::Consoles;
 use crate::feed::ChangeFeed;
 use crate::notifier::{ConfigureOutbox, IsIdle, NotifierActor, NotifierView};
 use crate::power_reports::PowerReporter;
@@ -12,6 +13,7 @@ use crate::shared::{Lease, Shared};
 use crate::sync_pool::{Configure, SyncPoolActor};
 use actix::Addr;
 use baton_config::Config;
+use baton_config::sections::ConsoleSection;
 use baton_model::env::Env;
 use baton_model::ids::NodeId;
 use baton_model::node::core::Knobs;
@@ -90,6 +92,8 @@ pub struct Parts {
     pub prefix: BlockPrefix,
     /// How long the compute service may be refused what contradicts a change that it has not heard of.
     pub race_window: Duration,
+    /// The options of serial consoles; without them, none is opened.
+    pub consoles: Option<ConsoleSection>,
     /// The threads of node actors.
     pub placement: Placement,
     /// Where everything runs that must not wait for an actor.
@@ -164,6 +168,7 @@ impl Conductor {
             periods,
             prefix,
             race_window,
+            consoles,
             placement,
             runtime,
             bmc_runtime,
@@ -208,7 +213,11 @@ impl Conductor {
         );
         let router = Arc::new(router);
         shared.set_gateway(router.clone());
-        shared.set_consoles(bmc.clone(), bmc_runtime);
+        if let Some(options) = consoles {
+            let (lease, host) = (shared.lease.clone(), shared.host.clone());
+            let all = Consoles::new(options, env.clone(), lease, host, bmc.clone(), bmc_runtime);
+            shared.consoles.get_or_init(|| Arc::new(all));
+        }
         let power = PowerReporter::new(shared.clone(), peers.clone(), stale_after);
         let power = Arc::new(power);
         runtime.spawn(PowerReporter::watch(Arc::downgrade(&power)));

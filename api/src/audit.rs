@@ -26,6 +26,8 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 const OLD_FILES_MAX: u32 = 8;
 /// Characters of a body that are kept. A config drive has millions.
 const BODY_CHARS_MAX: usize = 2000;
+/// The field with what somebody types on a console, which may be a password.
+pub(crate) const KEYSTROKES: &str = "keystrokes";
 /// What the first line of all has in place of a hash.
 const FIRST: &str = "none";
 
@@ -162,6 +164,9 @@ fn body(bytes: &[u8]) -> Value {
         Err(_) => return "not JSON".into(),
     };
     mask_body(&mut value);
+    if let Some(keys) = value.get_mut(KEYSTROKES) {
+        *keys = "******".into();
+    }
     let mut text = value.to_string();
     if let Some((at, _)) = text.char_indices().nth(BODY_CHARS_MAX) {
         text.truncate(at);

@@ -6,6 +6,7 @@ use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
 use baton_model::machine::{Answer, BmcError, Call};
 use baton_model::port::BoxFuture;
+use baton_model::port::console::Terminal;
 use baton_model::port::machine::Machines;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,13 +61,13 @@ impl Machines for BmcClient {
         }
     }
 
-    fn listen<'a>(
+    fn console<'a>(
         &'a self,
         target: &'a BmcTarget,
-        tell: &'a (dyn Fn(String) + Send + Sync),
+        terminal: &'a dyn Terminal,
     ) -> BoxFuture<'a, ()> {
         match target {
-            BmcTarget::Ipmi(target) => Box::pin(self.ipmi.listen(target, tell)),
+            BmcTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
             BmcTarget::Redfish(_) | BmcTarget::Fake => Box::pin(async {}),
         }
     }

@@ -8,5 +8,4 @@
 pub mod client;
 pub mod ipmi;
 pub mod redfish;
-mod screen;
 pub mod vendor;

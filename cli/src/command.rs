@@ -2,6 +2,7 @@
 
 use super::baseline::BaselineArgs;
 use super::batch::Pace;
+use super::console::ConsoleArgs;
 use super::import::{IronicArgs, Move, secrets};
 use super::power::{Plan, PowerWish};
 use super::screen::repeat;
@@ -122,6 +123,18 @@ pub enum FleetCommand {
         /// Again every second, until Ctrl-C.
         #[arg(long, conflicts_with_all = ["json", "output"])]
         watch: bool,
+    },
+    /// Use the serial console of a machine, or search what it has printed.
+    Console {
+        /// The conductor.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// Name, UUID, address of the BMC, or a MAC address.
+        #[arg(add = ArgValueCompleter::new(names))]
+        node: String,
+        /// What to do with it.
+        #[command(flatten)]
+        args: ConsoleArgs,
     },
     /// Show how the fleet is and what is being done, again and again.
     Top(AdminArgs),
@@ -277,6 +290,9 @@ impl FleetCommand {
                     operator
                         .nodes(&select.join(" "), form.is_json(), warn)
                         .await?
+                }
+                Self::Console { admin, node, args } => {
+                    return admin.operator()?.console(&node, args, tell).await;
                 }
                 Self::Top(admin) => {
                     let operator = admin.operator()?;

@@ -3,6 +3,7 @@
 mod baseline;
 mod batch;
 mod command;
+mod console;
 mod doctor;
 mod import;
 mod nodes;
@@ -15,6 +16,7 @@ mod words;
 
 pub use baseline::BaselineArgs;
 pub use command::{FleetCommand, MembersCommand};
+pub use console::ConsoleArgs;
 pub use import::IronicArgs;
 pub use power::PowerWish;
 

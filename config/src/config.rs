@@ -56,6 +56,8 @@ sections! {
     ipmi: IpmiSection;
     /// `[redfish]`
     redfish: RedfishSection;
+    /// `[console]`
+    console: ConsoleSection;
     /// `[sensor_data]`
     sensor_data: SensorDataSection;
     /// `[fake]`

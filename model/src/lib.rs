@@ -8,6 +8,7 @@ pub mod apply;
 pub mod boot_times;
 pub mod causes;
 pub mod command;
+pub mod console;
 pub mod driver;
 pub mod env;
 pub mod error_code;

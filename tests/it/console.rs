@@ -1,15 +1,15 @@
-//! A machine that does not boot the ramdisk: what it prints on its serial console stands in the error. Its BMC is `ipmi_sim` of
-//! OpenIPMI, which reads the console from a connection to this test.
+//! Serial consoles. The BMC is `ipmi_sim` of OpenIPMI, whose serial line is a connection to the test, or the simulator.
 
 #![expect(clippy::expect_used, reason = "a test of real processes")]
 
-use crate::rack::Place;
-use crate::support::{BATON, Running, eventually, exchange, get};
-use serde_json::json;
+use crate::rack::{Conductor, Place, Rack};
+use crate::support::{BATON, DEADLINE, Dev, Running, eventually, exchange, get, on_path};
+use serde_json::{Value, json};
 use std::fs;
-use std::io::Write as _;
-use std::net::TcpListener;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -18,18 +18,13 @@ fn start(command: &mut Command) -> Running {
     Running(quiet.spawn().expect("it starts"))
 }
 
-#[test]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a machine prints in real time, and has no socket of tokio"
-)]
-fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let (path, port) = (dir.path().display(), Place::loopback().port);
+/// A BMC on this UDP port, and where it connects its serial line.
+fn bmc(dir: &Path, port: u16) -> (Running, TcpListener) {
+    let path = dir.display();
     let serial = TcpListener::bind("127.0.0.1:0").expect("a port");
     let console = serial.local_addr().expect("an address").port();
     let write = |name: &str, text: String| {
-        let file = dir.path().join(name);
+        let file = dir.join(name);
         fs::write(&file, text).expect("writable");
         file
     };
@@ -45,17 +40,16 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
     let lan = write(
         "lan.conf",
         format!(
-            "name \"machine\"\nset_working_mc 0x20\nstartlan 1\naddr 127.0.0.1 {bmc}\npriv_limit admin\n\
+            "name \"machine\"\nset_working_mc 0x20\nstartlan 1\naddr 127.0.0.1 {port}\npriv_limit admin\n\
              allowed_auths_admin md5\nguid a123456789abcdefa123456789abcdef\nendlan\n\
              sol \"tcp:127.0.0.1:{console}\" 115200\nchassis_control \"{} 0x20\"\n\
              user 2 true \"admin\" \"secret\" admin 10 md5\n",
             chassis.display(),
-            bmc = port + 4,
         ),
     );
     let machine = "mc_setbmc 0x20\nmc_add 0x20 0x21 no-device-sdrs 0x23 9 8 0x9f 0x0002a2 0xf02\nmc_enable 0x20\n";
     let machine = write("machine.emu", machine.to_owned());
-    fs::create_dir(dir.path().join("state")).expect("a directory");
+    fs::create_dir_all(dir.join("state")).expect("a directory");
     let mut simulator = Command::new("ipmi_sim");
     let simulator = simulator
         .arg("-n")
@@ -63,7 +57,18 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
         .arg(lan)
         .arg("-f")
         .arg(machine);
-    let _simulator = start(simulator.arg("-s").arg(dir.path().join("state")));
+    (start(simulator.arg("-s").arg(dir.join("state"))), serial)
+}
+
+#[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a machine prints in real time, and has no socket of tokio"
+)]
+fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (path, port) = (dir.path().display(), Place::loopback().port);
+    let (_bmc, serial) = bmc(dir.path(), port + 4);
     // The machine that never gets anywhere.
     std::thread::spawn(move || {
         let (mut line, _) = serial.accept().expect("the BMC connects");
@@ -75,8 +80,8 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
         }
     });
 
-    let config = write(
-        "baton.toml",
+    let config = dir.path().join("baton.toml");
+    fs::write(&config,
         format!(
             "[DEFAULT]\nhost = \"one\"\n[conductor]\nclean_callback_timeout = 16\n\
              [cluster]\nconductor_id = 1\ndata_dir = \"{path}/data\"\nlisten = \"127.0.0.1:{}\"\n\
@@ -88,7 +93,7 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
             port + 3,
             port + 3,
         ),
-    );
+    ).expect("writable");
     let _baton = start(Command::new(BATON).args(["run", "--config"]).arg(config));
     let node = json!({
         "name": "stuck", "driver": "ipmi", "boot_interface": "ipxe",
@@ -112,4 +117,238 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
             assert!(error.contains("Kernel panic"), "{error}");
         }
     }
+}
+
+const NODE: &str = "/v1/nodes/one";
+
+/// Asks below the node until a conductor is there to answer.
+fn call(at: &Conductor, method: &str, path: &str, body: &Value) -> (u16, Value) {
+    eventually(path, || {
+        at.api(method, &format!("{NODE}{path}"), body)
+            .filter(|(status, _)| *status != 503)
+    })
+}
+
+fn read(at: &Conductor, path: &str) -> Value {
+    let (status, answer) = call(at, "GET", &format!("/states/console{path}"), &Value::Null);
+    assert_eq!(status, 200, "{answer}");
+    answer
+}
+
+fn enable(at: &Conductor, enabled: bool) {
+    eventually("the feature level", || {
+        (call(at, "PUT", "/states/console", &json!({"enabled": enabled})).0 == 202).then_some(())
+    });
+}
+
+/// The output, once there is a session and it ends like this.
+fn shows(at: &Conductor, end: &str) -> Value {
+    eventually(&format!("the console to show `{end}`"), || {
+        let output = read(at, "/output");
+        (output["problem"].is_null() && output["text"].as_str()?.ends_with(end)).then_some(output)
+    })
+}
+
+fn press(at: &Conductor, seen: &Value, keys: &str) -> u16 {
+    call(
+        at,
+        "POST",
+        "/states/console/input",
+        &json!({"cursor": seen["cursor"], "keystrokes": keys}),
+    )
+    .0
+}
+
+/// As Nova's serial proxy does it.
+fn proxy(at: &Conductor) -> TcpStream {
+    let info = &read(at, "")["console_info"];
+    assert_eq!(info["type"], "socat");
+    let address = info["url"]
+        .as_str()
+        .and_then(|url| url.strip_prefix("tcp://"));
+    let stream = TcpStream::connect(address.expect("a URL")).expect("it listens");
+    stream.set_read_timeout(Some(DEADLINE)).expect("a limit");
+    stream
+}
+
+fn receives(stream: &mut TcpStream, text: &str) {
+    let mut got = vec![0; text.len()];
+    stream.read_exact(&mut got).expect("it comes");
+    assert_eq!(String::from_utf8_lossy(&got), text);
+}
+
+/// A BMC whose machine echoes what is typed.
+fn echoing(dir: &Path, port: u16) -> Running {
+    let (bmc, serial) = bmc(dir, port);
+    std::thread::spawn(move || {
+        for line in serial.incoming().flatten() {
+            drop(std::io::copy(&mut &line, &mut &line));
+        }
+    });
+    bmc
+}
+
+/// Conductors with these options in `[console]`, and a node whose console is enabled; the port of its BMC.
+fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16) {
+    let places: Vec<Place> = (0..conductors).map(|_| Place::loopback()).collect();
+    let port = places[0].port + 4;
+    let (mut rack, bmc) = (Rack::found(dir, &places, None), echoing(dir, port));
+    for one in &rack.conductors {
+        let config = fs::read_to_string(one.config()).expect("readable");
+        let config = config.replace("[conductor]", "enabled_console_interfaces = [\"fake\", \"ipmitool-socat\"]\nenabled_deploy_interfaces = [\"fake\"]\nenabled_boot_interfaces = [\"fake\"]\n[conductor]");
+        // A takeover that the test did not ask for would end the history.
+        let config = config.replace("[api]", "session_ttl_ms = 3000\n[api]");
+        let more = format!(
+            "audit_file = {:?}\n[console]\nsocat_address = \"127.0.0.1\"\n{options}\n",
+            one.dir.join("audit")
+        );
+        fs::write(one.config(), config + &more).expect("writable");
+    }
+    rack.start_all();
+    let node = json!({
+        "name": "one", "driver": "fake-hardware", "console_interface": "ipmitool-socat", "network_interface": "noop",
+        "driver_info": {"ipmi_address": "127.0.0.1", "ipmi_port": port, "ipmi_username": "admin", "ipmi_password": "secret"},
+    });
+    let (status, answer) = rack
+        .at(1)
+        .api("POST", "/v1/nodes", &node)
+        .expect("an answer");
+    assert_eq!(status, 201, "{answer}");
+    enable(rack.at(1), true);
+    (rack, bmc, port)
+}
+
+#[test]
+fn users_of_all_conductors_share_a_console_that_survives_its_conductor() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut rack, _bmc, _) = cluster(dir.path(), 3, "");
+    let seen = shows(rack.at(1), "");
+    let mut nova = proxy(rack.at(2));
+    let paste: String = (0..200).map(|word| format!("{word} ")).collect();
+    nova.write_all(paste.as_bytes()).expect("sent");
+    receives(&mut nova, &paste);
+    for at in &rack.conductors {
+        assert_eq!(press(at, &seen, "\n\x1b]52;c;eA==\x07hunter2"), 202);
+        receives(&mut nova, "\nhunter2");
+        shows(at, "\nhunter2");
+        let audit = fs::read_to_string(at.dir.join("audit")).expect("a log");
+        assert!(audit.contains("console/input") && !(audit + &at.log()).contains("hunter2"));
+    }
+    assert_eq!(press(rack.at(1), &seen, &"x".repeat(5000)), 400);
+    assert_eq!(press(rack.at(1), &json!({"cursor": "x"}), "x"), 400);
+
+    // Nova does this each time.
+    enable(rack.at(1), false);
+    assert_eq!(nova.read(&mut [0]).ok(), Some(0));
+    enable(rack.at(1), true);
+    assert_eq!(
+        read(rack.at(3), "/history?search=HUNT")["lines"][2]["text"],
+        "hunter2"
+    );
+    shows(rack.at(1), "hunter2");
+
+    let owner = call(rack.at(1), "GET", "", &Value::Null).1["conductor"].clone();
+    let owner = (1..=3)
+        .find(|number| owner == rack.at(*number).host)
+        .expect("an owner");
+    rack.at_mut(owner).kill();
+    let other = rack.at(owner % 3 + 1);
+    shows(other, "");
+    let mut nova = proxy(other);
+    nova.write_all(b"back").expect("sent");
+    receives(&mut nova, "back");
+}
+
+#[test]
+fn the_next_tenant_gets_no_history_and_the_former_one_no_console() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (rack, _bmc, _) = cluster(dir.path(), 1, "");
+    let at = rack.at(1);
+    let go = |verb: &str, state: &str| {
+        let (status, answer) = call(at, "PUT", "/states/provision", &json!({"target": verb}));
+        assert_eq!(status, 202, "{answer}");
+        eventually(state, || {
+            (call(at, "GET", "", &Value::Null).1["provision_state"] == state).then_some(())
+        });
+    };
+    go("manage", "manageable");
+    go("provide", "available");
+    go("active", "active");
+    let redeploy = || {
+        go("deleted", "available");
+        go("active", "active");
+    };
+    let lease = || {
+        drop(call(
+            at,
+            "PATCH",
+            "",
+            &json!([{"op": "add", "path": "/lessee", "value": "next"}]),
+        ))
+    };
+    for change in [&redeploy as &dyn Fn(), &lease] {
+        let (seen, mut nova) = (shows(at, ""), proxy(at));
+        nova.write_all(b"private").expect("sent");
+        receives(&mut nova, "private");
+        change();
+        assert_eq!(nova.read(&mut [0]).ok(), Some(0));
+        assert_eq!(shows(at, "")["text"], "");
+        assert_eq!(read(at, "/history")["lines"], json!([]));
+        assert_eq!(press(at, &seen, "reboot\r"), 409);
+    }
+}
+
+#[test]
+fn a_console_comes_back_after_a_restart_of_its_bmc() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (rack, bmc, port) = cluster(dir.path(), 1, "");
+    let at = rack.at(1);
+    let seen = shows(at, "");
+    press(at, &seen, "before ");
+    shows(at, "before ");
+    drop(bmc);
+    let _bmc = echoing(dir.path(), port);
+    eventually("the loss to be noticed", || {
+        read(at, "/output")["problem"].as_str().map(drop)
+    });
+    press(at, &shows(at, ""), "after");
+    shows(at, "before after");
+}
+
+#[test]
+fn unlisted_clients_and_consoles_beyond_the_limit_are_refused() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let port = Place::loopback().port;
+    let options = format!(
+        "socat_allowed_clients = [\"::1\"]\nconsoles_max = 1\nport_range = [\"{port}:{}\"]",
+        port + 1
+    );
+    let (rack, _bmc, _) = cluster(dir.path(), 1, &options);
+    let at = rack.at(1);
+    assert_eq!(
+        read(at, "")["console_info"]["url"],
+        format!("tcp://127.0.0.1:{port}")
+    );
+    assert_eq!(proxy(at).read(&mut [0]).ok(), Some(0));
+    let node = json!({"name": "two", "driver": "fake-hardware", "console_interface": "ipmitool-socat", "console_enabled": true});
+    at.api("POST", "/v1/nodes", &node);
+    let answer = at.api("GET", "/v1/nodes/two/states/console", &Value::Null);
+    assert!(format!("{answer:?}").contains("consoles_max"), "{answer:?}");
+}
+
+#[test]
+fn the_page_and_a_terminal_share_the_console_of_a_simulated_machine() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start_with(2, data.path(), &["--conductors", "1"]);
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/console.py");
+    let admin = format!("http://127.0.0.1:{}", dev.admin(1));
+    let tools = on_path(Path::new("playwright")).expect("run scripts/setup");
+    let status = Command::new(tools.with_file_name("python3"))
+        .args([script, BATON, &admin])
+        .status();
+    assert!(status.expect("Python starts").success());
+    // No port is open unless the operator asks for one.
+    let shown = dev.baremetal(1, &["node", "console", "show", "sim-00000"]);
+    assert_eq!(shown["console_info"]["type"], "baton");
+    dev.stop();
 }

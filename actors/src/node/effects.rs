@@ -1,23 +1,22 @@
 //! How a node actor carries out what its core decides.
 
-use super::{Ask, NodeActor, Place};
+use super::{NodeActor, Place};
 use crate::sync_pool::{Bar, CredentialsChanged, Forget, Submit};
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_model::command::{ActOnNode, Command, Fence};
 use baton_model::driver::{BmcTarget, DriverInfoError};
 use baton_model::env::Mono;
 use baton_model::hardware;
-use baton_model::ids::{RequestId, Ticket, WallMs};
+use baton_model::ids::{Ticket, WallMs};
 use baton_model::machine::{AgentCall, AgentFailure, BmcError, Call};
 use baton_model::node::core::{Effect, Input, Note, ReadError};
 use baton_model::node::intent::{LOCK_LOG, STATE_LOG};
 use baton_model::node::power::show;
 use baton_model::node::provision::Verb;
-use baton_model::node::ramdisk::Ramdisk;
 use baton_model::planted::planted;
 use baton_model::pool::{BmcKey, Endpoint, Job, MachineKey, Priority};
 use baton_model::port::lease::LeaseCheck as _;
-use baton_model::port::node::{EndedWork, NodeRequest, PRINTS};
+use baton_model::port::node::EndedWork;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -206,25 +205,6 @@ impl NodeActor {
         if self.shared.pool.try_send(submit).is_err() {
             let words = "the queue of the sync pool is full".into();
             self.answer_later(ticket, ReadError::NoRoom(words), ctx);
-        }
-    }
-
-    /// Reads the serial console of the machine while it boots the ramdisk, and only then: a BMC has few sessions.
-    pub(super) fn listen(&mut self, ctx: &Context<Self>) {
-        let record = self.core.record();
-        // Whoever works on the machine wants its console himself.
-        if record.maintenance || !Ramdisk::is_awaited(record) {
-            self.console = None;
-        } else if self.console.is_none()
-            && let Ok(place) = self.place()
-        {
-            let node = ctx.address();
-            self.console = self.shared.listen(place.target, move |lines| {
-                let request = NodeRequest::Seen(format!("{PRINTS}: {lines}").into());
-                let id = RequestId("console".into());
-                // The next lines come soon.
-                drop(node.try_send(Ask { id, request }));
-            });
         }
     }
 

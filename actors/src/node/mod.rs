@@ -3,12 +3,14 @@
 //! It holds nothing that is not in the replicated record, save what a read or two will tell again. So it may die at any
 //! instruction: its conductor builds it anew.
 
+mod console;
 pub(crate) mod effects;
 mod messages;
 mod relatives;
 
 pub use messages::{Ask, Poke, Retire};
 
+use crate::console::Console;
 use crate::shared::Shared;
 use crate::sync_pool::BmcReport;
 use actix::{Actor, ActorContext, Context, Handler, ResponseFuture, SpawnHandle};
@@ -23,12 +25,11 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::relatives::{Parent, dependents};
 use baton_model::object::{Kind, Object};
 use baton_model::pool::{BmcKey, Endpoint, Failure, MachineKey};
-use baton_model::port::node::{NodeAnswer, NodeError};
+use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio_util::task::AbortOnDropHandle;
 
 /// Messages that may wait for one node actor. Its work sends it at most one report at a time; the rest are requests and
 /// pokes, which are refused or repeated when it is full.
@@ -45,8 +46,7 @@ pub struct NodeActor {
     bmc: Option<BmcKey>,
     askers: BTreeMap<Asker, oneshot::Sender<Result<NodeAnswer, NodeError>>>,
     next_asker: Asker,
-    /// Reads the serial console of the machine while it boots.
-    console: Option<AbortOnDropHandle<()>>,
+    console: Option<Box<Console>>,
     /// What was noted last of how fresh the node is.
     noted: Option<(Watch, Option<Mono>)>,
 }
@@ -102,7 +102,7 @@ impl NodeActor {
         for effect in effects {
             self.carry_out(effect, ctx);
         }
-        self.listen(ctx);
+        self.update_console(ctx);
         if self.noted != Some((watch, confirmed)) {
             self.noted = Some((watch, confirmed));
             let now = self.shared.env.clock.now();
@@ -222,6 +222,9 @@ impl Handler<Ask> for NodeActor {
     type Result = ResponseFuture<Result<NodeAnswer, NodeError>>;
 
     fn handle(&mut self, ask: Ask, ctx: &mut Self::Context) -> Self::Result {
+        if let NodeRequest::Console(request) = ask.request {
+            return self.ask_console(ask.id, request, ctx);
+        }
         let (sender, receiver) = oneshot::channel();
         let asker = self.next_asker;
         self.next_asker = self.next_asker.wrapping_add(1);

@@ -59,9 +59,12 @@ pub(super) async fn show(
         .await;
     let (known, unknown_because) = match asked {
         Ok(NodeAnswer::Live(known)) => (Some(live(&known)), None),
-        Ok(NodeAnswer::Accepted | NodeAnswer::Done | NodeAnswer::Machine(_)) => {
-            (None, Some("no answer".to_owned()))
-        }
+        Ok(
+            NodeAnswer::Accepted
+            | NodeAnswer::Done
+            | NodeAnswer::Machine(_)
+            | NodeAnswer::Console(_),
+        ) => (None, Some("no answer".to_owned())),
         Err(error) => (None, Some(error.to_string())),
     };
     let now = admin.ports.env.clock.wall();

@@ -12,17 +12,19 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 10] = files! {
+static FILES: [(&str, &str, &str); 12] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "app.js": "text/javascript; charset=utf-8",
     "attention.js": "text/javascript; charset=utf-8",
     "baselines.js": "text/javascript; charset=utf-8",
     "cluster.js": "text/javascript; charset=utf-8",
+    "console.js": "text/javascript; charset=utf-8",
     "draw.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",
     "sensors.js": "text/javascript; charset=utf-8",
+    "terminal.js": "text/javascript; charset=utf-8",
 };
 
 /// Only our own files run, and they speak to this conductor only.

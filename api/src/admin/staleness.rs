@@ -160,7 +160,15 @@ async fn live(admin: &Admin, row: &StaleNode) -> Option<NodeLive> {
         .request(row.node, admin.request_id(), NodeRequest::Inspect);
     match timeout(PATIENCE, question).await {
         Ok(Ok(NodeAnswer::Live(live))) => Some(live),
-        Ok(Ok(NodeAnswer::Accepted | NodeAnswer::Done | NodeAnswer::Machine(_)) | Err(_))
+        Ok(
+            Ok(
+                NodeAnswer::Accepted
+                | NodeAnswer::Done
+                | NodeAnswer::Machine(_)
+                | NodeAnswer::Console(_),
+            )
+            | Err(_),
+        )
         | Err(_) => None,
     }
 }

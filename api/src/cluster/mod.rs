@@ -224,7 +224,9 @@ impl Cluster {
     ) -> Result<(), ApiError> {
         match self.request(call, node, work).await? {
             NodeAnswer::Accepted | NodeAnswer::Done => Ok(()),
-            NodeAnswer::Live(_) | NodeAnswer::Machine(_) => Err(ApiError::unexpected_reply()),
+            NodeAnswer::Live(_) | NodeAnswer::Machine(_) | NodeAnswer::Console(_) => {
+                Err(ApiError::unexpected_reply())
+            }
         }
     }
 
@@ -259,13 +261,15 @@ impl Cluster {
         });
         match answer? {
             NodeAnswer::Machine(answer) => Ok(*answer),
-            NodeAnswer::Accepted | NodeAnswer::Done | NodeAnswer::Live(_) => {
-                Err(ApiError::unexpected_reply())
-            }
+            NodeAnswer::Accepted
+            | NodeAnswer::Done
+            | NodeAnswer::Live(_)
+            | NodeAnswer::Console(_) => Err(ApiError::unexpected_reply()),
         }
     }
 
-    async fn request(
+    /// Hands a request to the owner of a node.
+    pub(crate) async fn request(
         &self,
         call: &Call,
         node: &NodeRecord,

@@ -16,6 +16,8 @@ pub(crate) enum Support {
     Empty,
     /// Refused with a clear text; nothing is changed.
     Refused,
+    /// Ironic does not have it.
+    Own,
 }
 
 /// One route.

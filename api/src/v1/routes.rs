@@ -287,9 +287,15 @@ pub(crate) fn routes() -> Routes {
         .add(PUT, "/nodes/{node}/states/raid", "baremetal:node:set_raid_state", gate(12, Below::NotAcceptable),
             Partly("for the clean step `raid.create_configuration` of the deploy agent"), nodes::raid::set)
         .add(GET, "/nodes/{node}/states/console", "baremetal:node:get_console", None,
-            Partly("only for `fake-hardware`"), nodes::console::show)
+            Partly("serial over IPMI; no graphical consoles"), nodes::console::show)
         .add(PUT, "/nodes/{node}/states/console", "baremetal:node:set_console_state", None,
-            Partly("only for `fake-hardware`"), nodes::console::set)
+            Partly("serial over IPMI; no graphical consoles"), nodes::console::set)
+        .add(GET, "/nodes/{node}/states/console/output", "baremetal:node:get_console", None,
+            Support::Own, nodes::console::output)
+        .add(GET, "/nodes/{node}/states/console/history", "baremetal:node:get_console", None,
+            Support::Own, nodes::console::history)
+        .add(POST, "/nodes/{node}/states/console/input", "baremetal:node:set_console_state", None,
+            Support::Own, nodes::console::input)
         .add(PUT, "/nodes/{node}/states/boot_mode", "baremetal:node:set_boot_mode", hidden(76), Full, nodes::boot::set_mode)
         .add(PUT, "/nodes/{node}/states/secure_boot", "baremetal:node:set_secure_boot", hidden(76), Full, nodes::boot::set_secure)
         .add(GET, "/nodes/{node}/management/boot_device", "baremetal:node:get_boot_device", None, Full, nodes::boot::device)
@@ -416,17 +422,19 @@ pub fn compatibility() -> String {
          - **full**: as Ironic does it, for every version.\n\
          - **partly**: as Ironic does it, but for what is said.\n\
          - **empty**: the correct answer of a deployment that has none of it (empty lists, 404 for single ones).\n\
+         - **own**: an addition of baton; Ironic does not have it.\n\
          - **refused**: a clear 400 (404 or 409 where clients expect that); nothing is changed.\n\n",
     );
     // Writing to a string cannot fail.
     let mut put = |args: std::fmt::Arguments<'_>| text.write_fmt(args).unwrap_or_default();
     put(format_args!(
-        "{} endpoints: {} full, {} partly, {} empty, {} refused.\n\n",
+        "{} endpoints: {} full, {} partly, {} empty, {} refused, {} own.\n\n",
         rows.len(),
         count(|support| support == Support::Full),
         count(|support| matches!(support, Support::Partly(_))),
         count(|support| support == Support::Empty),
         count(|support| support == Support::Refused),
+        count(|support| support == Support::Own),
     ));
     put(format_args!(
         "| method | path | since | state |\n|---|---|---|---|\n"
@@ -443,6 +451,7 @@ pub fn compatibility() -> String {
             Support::Partly(note) => format!("partly: {note}"),
             Support::Empty => "empty".to_owned(),
             Support::Refused => "refused".to_owned(),
+            Support::Own => "own".to_owned(),
         };
         put(format_args!(
             "| {} | `{prefix}{}` | 1.{since} | {state} |\n",

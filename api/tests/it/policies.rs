@@ -221,3 +221,28 @@ async fn every_route_asks_whose_it_is() {
         }
     }
 }
+
+#[tokio::test]
+async fn reading_a_console_and_typing_on_it_are_two_rights() {
+    let world = ruled("baremetal:node:set_console_state: rule:system_admin\n").await;
+    let id = node(&world, ADMIN, json!({"owner": "p1", "lessee": "p2"})).await;
+    let path = |end: &str| format!("/v1/nodes/{id}/states/console/{end}");
+    // Whoever has the right learns that the console is not enabled: 400.
+    for (who, reads, types) in [
+        (ADMIN, 400, 400),
+        ("member,reader@p1", 400, 403),
+        ("reader", 403, 403),
+        ("member,reader@p2", 403, 403),
+        ("member,reader@p3", 404, 404),
+    ] {
+        for end in ["output", "history"] {
+            ask(&world, who, Method::GET, &path(end), Value::Null)
+                .await
+                .expect(reads);
+        }
+        let keys = json!({"cursor": "1-0", "keystrokes": "x"});
+        ask(&world, who, Method::POST, &path("input"), keys)
+            .await
+            .expect(types);
+    }
+}

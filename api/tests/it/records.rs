@@ -283,3 +283,24 @@ async fn a_machine_is_free_of_vifs_after_its_instance() {
         assert_eq!(world.get(vifs).await.json(), json!({"vifs": []}));
     }
 }
+
+#[tokio::test]
+async fn serial_consoles_wait_until_all_conductors_know_them() {
+    let world = World::new();
+    let node = |driver: &str| json!({"driver": driver, "name": driver, "console_interface": "ipmitool-socat"});
+    let enable = async || {
+        world
+            .put("/v1/nodes/ipmi/states/console", json!({"enabled": true}))
+            .await
+    };
+    world.post("/v1/nodes", node("ipmi")).await.expect(201);
+    for refused in [
+        enable().await,
+        world.post("/v1/nodes", node("redfish")).await,
+    ] {
+        assert!(refused.expect(400).fault().contains("upgraded"));
+    }
+    world.cluster.apply(Command::RaiseLevel(2));
+    world.post("/v1/nodes", node("redfish")).await.expect(201);
+    assert!(enable().await.expect(400).fault().contains("ipmi_address"));
+}

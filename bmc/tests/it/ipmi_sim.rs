@@ -8,6 +8,8 @@ use baton_model::machine::{
     Answer, BmcCommand, BmcError, BootDevice, BootMode, BootOrder, BootState, Call, PowerAction,
     PowerReading,
 };
+use baton_model::port::BoxFuture;
+use baton_model::port::console::Terminal;
 use baton_model::secret::Secret;
 use std::fs;
 use std::net::UdpSocket;
@@ -386,37 +388,50 @@ async fn a_dead_bmc_costs_its_budget() {
     assert!(text.contains("power status"), "{text}");
 }
 
-#[tokio::test]
-async fn what_a_machine_prints_is_told() {
-    let sim = Sim::start().await;
-    let (client, target) = (client(), sim.target());
-    let (told, mut heard) = mpsc::unbounded_channel();
-    let listening = tokio::spawn(async move {
-        client
-            .listen(&target, &move |lines| drop(told.send(lines)))
-            .await
-    });
-    let (mut serial, _) = sim.console.accept().await.unwrap();
-    let deadline = Instant::now() + PATIENCE;
-    // What is printed before the console is open reaches nobody.
-    let lines = loop {
-        assert!(Instant::now() < deadline, "nothing is told");
-        serial
-            .write_all(b"Starting\r\n\x1b[31mKernel panic\x1b[0m\r\n")
-            .await
-            .unwrap();
-        if let Ok(lines) = timeout(Duration::from_millis(500), heard.recv()).await {
-            break lines.unwrap();
-        }
-    };
-    assert!(lines.ends_with("Starting / Kernel panic"), "{lines}");
-    // Much of it, more than fits in a packet, comes whole and in order.
-    for line in 0..200 {
-        let line = format!("line {line} of many\r\n");
-        serial.write_all(line.as_bytes()).await.unwrap();
+/// Only reads, as during a boot; tells what it gets.
+struct Reader(mpsc::UnboundedSender<String>);
+
+impl Terminal for Reader {
+    fn connected(&self, outcome: Result<(), &BmcError>) {
+        drop(self.0.send(format!("{outcome:?}")));
     }
-    while !heard.recv().await.unwrap().ends_with("line 199 of many") {}
-    listening.abort();
+
+    fn printed(&self, bytes: &[u8]) {
+        drop(self.0.send(String::from_utf8_lossy(bytes).into()));
+    }
+
+    fn typed(&self, _: usize) -> BoxFuture<'_, Vec<u8>> {
+        Box::pin(std::future::pending())
+    }
+
+    fn has_priority(&self) -> bool {
+        false
+    }
+}
+
+#[tokio::test]
+async fn the_console_stays_with_its_first_reader_who_gets_all_in_order() {
+    let sim = Sim::start().await;
+    let read = || {
+        let (client, target) = (client(), sim.target());
+        let (told, mut heard) = mpsc::unbounded_channel();
+        tokio::spawn(async move { client.console(&target, &Reader(told)).await });
+        async move || timeout(PATIENCE, heard.recv()).await.unwrap().unwrap()
+    };
+    let mut first = read();
+    assert_eq!(first().await, "Ok(())");
+    let second = read()().await;
+    assert!(second.contains("another session has"), "{second}");
+    let (mut serial, _) = sim.console.accept().await.unwrap();
+    let printed: String = (0..200)
+        .map(|line| format!("line {line} of many\r\n"))
+        .collect();
+    serial.write_all(printed.as_bytes()).await.unwrap();
+    let mut got = String::new();
+    while got.len() < printed.len() {
+        got += &first().await;
+    }
+    assert_eq!(got, printed);
 }
 
 /// `ipmi_sim` hands the device to its machine. It never marks its flags as valid, so reading them back tells nothing.

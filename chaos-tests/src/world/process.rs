@@ -250,6 +250,7 @@ async fn assemble(
         around.plant,
     );
     let parts = Parts {
+        consoles: None,
         env,
         state: state.clone(),
         feeds,

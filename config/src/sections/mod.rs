@@ -5,6 +5,7 @@ mod api;
 mod cinder;
 mod cluster;
 mod conductor;
+mod console;
 mod default;
 mod deploy;
 mod fake;
@@ -28,6 +29,7 @@ pub use api::ApiSection;
 pub use cinder::CinderSection;
 pub use cluster::ClusterSection;
 pub use conductor::{CleaningStepSource, ConductorSection, LesseeSource};
+pub use console::ConsoleSection;
 pub use default::{AuthStrategy, DefaultSection};
 pub use deploy::{
     AgentSection, AutoDiscoverySection, CollectLogs, DeploySection, LogsBackend, PxeSection,

@@ -428,5 +428,11 @@ fn parse_address(node: NodeId, value: &Value) -> Result<Box<str>, DriverInfoErro
     )))
 }
 
+/// The TCP port that the node wants for its console.
+#[must_use]
+pub fn terminal_port(driver_info: &Map<String, Value>) -> Option<u16> {
+    parse_port(driver_info, "ipmi_terminal_port").ok().flatten()
+}
+
 #[cfg(test)]
 mod tests;

@@ -126,9 +126,9 @@ const fn redfish_hardware(slot: Slot) -> &'static [&'static str] {
         Slot::Power => &["redfish"],
         Slot::Raid => &["redfish", "no-raid", "agent"],
         Slot::Vendor => &["redfish", "no-vendor"],
-        Slot::Console | Slot::Deploy | Slot::Network | Slot::Rescue | Slot::Storage => {
-            generic(slot)
-        }
+        // Not in Ironic, and so never the default: most of these BMCs also speak IPMI.
+        Slot::Console => &["no-console", "ipmitool-socat"],
+        Slot::Deploy | Slot::Network | Slot::Rescue | Slot::Storage => generic(slot),
     }
 }
 

@@ -83,10 +83,10 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         return Validation::Bad(text.into());
     }
     match (slot, name) {
-        (Slot::Console, "ipmitool-socat" | "ipmitool-shellinabox")
+        (Slot::Console, "ipmitool-shellinabox")
         | (Slot::Raid, "redfish")
         | (Slot::Boot, "redfish-https") => not_implemented(node, slot, name),
-        (_, "ipmitool") => Validation::of(ipmi::parse(node.id, &info())),
+        (_, "ipmitool" | "ipmitool-socat") => Validation::of(ipmi::parse(node.id, &info())),
         (_, "redfish") => Validation::of(redfish::parse(node.id, &info())),
         (Slot::Boot, "redfish-virtual-media") => {
             match Validation::of(redfish::parse(node.id, &info())) {

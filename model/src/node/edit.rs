@@ -99,6 +99,17 @@ impl Refused {
         Self::new(404, format!("Node {ident} could not be found."))
     }
 
+    /// 400, the node has no serial console that is enabled.
+    #[must_use]
+    pub fn no_console(node: NodeId) -> Self {
+        Self::new(
+            400,
+            format!(
+                "The serial console of node {node} is not enabled; see `baremetal node console enable`."
+            ),
+        )
+    }
+
     /// 400, the state of a node does not allow what was asked for (`InvalidStateRequested`).
     #[must_use]
     pub fn in_state(node: NodeId, action: impl Display, state: impl Display) -> Self {

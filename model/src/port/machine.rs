@@ -4,6 +4,7 @@
 //! A machine is reached through its BMC. What its deploy agent does has a port of its own, [`agent`](super::agent).
 
 use super::BoxFuture;
+use super::console::Terminal;
 use crate::driver::BmcTarget;
 use crate::machine::{Answer, BmcError, Call};
 use std::time::Duration;
@@ -23,13 +24,9 @@ pub trait Machines: Send + Sync {
         budget: Duration,
     ) -> BoxFuture<'a, Result<Answer, BmcError>>;
 
-    /// Tells the last lines that the machine has printed on its serial console, whenever there are new ones, until the future is
-    /// dropped. It ends if the BMC has no console that can be read.
-    fn listen<'a>(
-        &'a self,
-        _: &'a BmcTarget,
-        _: &'a (dyn Fn(String) + Send + Sync),
-    ) -> BoxFuture<'a, ()> {
+    /// Keeps the serial console of the machine connected to a terminal until the future is dropped. It ends if the BMC has no
+    /// console, or refuses the login.
+    fn console<'a>(&'a self, _: &'a BmcTarget, _: &'a dyn Terminal) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
 

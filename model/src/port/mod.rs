@@ -4,6 +4,7 @@ pub mod agent;
 pub mod broker;
 pub mod cluster;
 pub mod compute;
+pub mod console;
 pub mod lease;
 pub mod machine;
 pub mod network;

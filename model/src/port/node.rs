@@ -2,6 +2,7 @@
 //! here, and by the router in `src` that forwards to the owner.
 
 use super::BoxFuture;
+use super::console::{ConsoleAnswer, ConsoleRequest};
 use crate::ids::{ConductorId, NodeId, RequestId, WallMs};
 use crate::json::Json;
 use crate::level::Since;
@@ -49,6 +50,9 @@ pub enum NodeRequest {
     /// Connect a running instance to the networks of its VIFs.
     #[serde(serialize_with = "Since::<2>::variant")]
     Connect(Rewiring),
+    /// Use the serial console; waits for no lock.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Console(ConsoleRequest),
 }
 
 /// The owner's answer to a request.
@@ -62,6 +66,9 @@ pub enum NodeAnswer {
     Live(NodeLive),
     /// Answer to [`NodeRequest::Ask`].
     Machine(Box<Answer>),
+    /// Answer to [`NodeRequest::Console`].
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Console(ConsoleAnswer),
 }
 
 /// What only the owner knows: the freshness of the record.

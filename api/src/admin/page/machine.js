@@ -1,5 +1,6 @@
 // One machine: what it does, what it waits for, what happened, and what differs from another one.
 
+import { serialConsole } from './console.js';
 import { ask, confirm, drawer, el, section, since, span, table, tag, trouble } from './draw.js';
 import { healthTag, sensors } from './sensors.js';
 
@@ -57,6 +58,7 @@ export const machine = ({ root, rest: name }) => {
   inspected.hidden = true;
   const drawHardware = drawer();
   const readings = sensors();
+  const serial = serialConsole(path);
   let other = '';
 
   const act = (text, method, where, body, needsReason) => el('button', {
@@ -86,6 +88,7 @@ export const machine = ({ root, rest: name }) => {
 
   root.replaceChildren(
     el('section', {}, title, facts, buttons),
+    serial.root,
     section('What was done and seen', null, timeline),
     readings.root,
     section('History', null, history),
@@ -93,6 +96,7 @@ export const machine = ({ root, rest: name }) => {
     section('Compare', 'only differences', form, compared));
 
   return {
+    close: serial.close,
     async refresh() {
       // The Bare Metal API may want a token that this page does not have.
       let refused = null;
@@ -100,6 +104,7 @@ export const machine = ({ root, rest: name }) => {
       const [known, measured, record, events, ports] = await Promise.all([ask(`/admin${path}`), ask(`/admin${path}/sensors`),
         orNot(ask(path)), orNot(ask(`${path}/history?detail=true`)), orNot(ask(`${path}/ports`))]);
       readings.show(measured);
+      serial.show(record);
       const node = record ?? known;
       const bmc = node.driver_info?.redfish_address ?? node.driver_info?.ipmi_address;
       const macs = (ports?.ports ?? []).map((port) => port.address).join(', ');

@@ -1,12 +1,79 @@
-//! `/v1/nodes/{node}/states/console`. Only the fake interface has a console.
+//! `/v1/nodes/{node}/states/console`, and below it baton's own paths to read, search and type.
 
-use crate::cluster::Handle;
+use crate::audit::KEYSTROKES;
+use crate::cluster::{Cluster, Handle, whose};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::out::time;
 use crate::http::reply::Reply;
+use baton_model::console::{SERIAL, is_enabled};
+use baton_model::driver::ipmi;
+use baton_model::hardware::check_enabled;
 use baton_model::node::boot::unsupported;
-use baton_model::node::edit::NodeEdit;
+use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::record::NodeRecord;
+use baton_model::port::console::{ConsoleAnswer, ConsoleRequest, Cursor, KEYS_MAX};
+use baton_model::port::node::{NodeAnswer, NodeRequest};
 use serde_json::{Value, json};
+
+/// Any conductor may get the node, so all have to know serial consoles.
+fn check_level(cluster: &Cluster) -> Result<(), ApiError> {
+    if cluster.state().level() < 2 {
+        return Err(ApiError::bad(
+            "Serial consoles can be used once all conductors are upgraded.",
+        ));
+    }
+    Ok(())
+}
+
+/// An older conductor would refuse all work for a Redfish node with this console interface.
+pub(super) fn check_interface(
+    cluster: &Cluster,
+    driver: &str,
+    interface: &str,
+) -> Result<(), ApiError> {
+    match (driver, interface) {
+        ("redfish", SERIAL) => check_level(cluster),
+        _ => Ok(()),
+    }
+}
+
+async fn ask(
+    cluster: &Cluster,
+    call: &Call,
+    node: &NodeRecord,
+    request: ConsoleRequest,
+) -> Result<ConsoleAnswer, ApiError> {
+    if !is_enabled(node) {
+        return Err(Refused::no_console(node.id).into());
+    }
+    check_level(cluster)?;
+    let answer = cluster
+        .request(call, node, NodeRequest::Console(request))
+        .await?;
+    // The node may have got another tenant while the request waited.
+    match (answer, cluster.node(call).await?.id == node.id) {
+        (NodeAnswer::Console(answer), true) => Ok(answer),
+        (_, false) => Err(Refused::no_such_node(call.segment(0)).into()),
+        _ => Err(ApiError::unexpected_reply()),
+    }
+}
+
+fn location(call: &Call) -> String {
+    format!("{}/v1/nodes/{}/states/console", call.base, call.segment(0))
+}
+
+fn cursor(text: &str) -> Result<Cursor, ApiError> {
+    let parts = text.split_once('-');
+    let cursor = parts.and_then(|(stream, position)| {
+        Some(Cursor {
+            stream: stream.parse().ok()?,
+            position: position.parse().ok()?,
+        })
+    });
+    cursor
+        .ok_or_else(|| ApiError::bad("Invalid cursor: use that of the last output of the console."))
+}
 
 /// `GET …/states/console`.
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
@@ -15,6 +82,13 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let info = match &*node.interfaces.console {
         "" | "no-console" => return Err(unsupported(&node, "console").into()),
         "fake" if node.console_enabled => json!({}),
+        SERIAL if node.console_enabled && check_level(&cluster).is_ok() => {
+            match ask(&cluster, &call, &node, ConsoleRequest::Url).await? {
+                ConsoleAnswer::Url(Some(url)) => json!({"type": "socat", "url": url}),
+                // Nova then tells its user that there is no serial console.
+                _ => json!({"type": "baton", "url": location(&call) + "/output"}),
+            }
+        }
         _ => Value::Null,
     };
     Ok(Reply::of(
@@ -27,8 +101,17 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     let enabled = call.arguments(&["enabled"])?.needed_flag("enabled")?;
     cluster
         .edit(&call, |node| {
-            if &*node.interfaces.console != "fake" {
-                return Err(unsupported(node, "console").into());
+            match &*node.interfaces.console {
+                SERIAL if enabled => {
+                    check_level(&cluster)?;
+                    check_enabled(node, &cluster.options().enabled)?;
+                    ipmi::parse(node.id, &node.driver_info.to_map())
+                        .map_err(|error| ApiError::bad(error.to_string()))?;
+                }
+                SERIAL | "fake" => {}
+                // Its interface was changed while it was enabled.
+                _ if node.console_enabled && !enabled => {}
+                _ => return Err(unsupported(node, "console").into()),
             }
             let changes = node.console_enabled != enabled;
             Ok(changes
@@ -37,6 +120,74 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
                 .collect())
         })
         .await?;
-    let location = format!("{}/v1/nodes/{}/states/console", call.base, call.segment(0));
-    Ok(Reply::accepted(Some(&location)))
+    Ok(Reply::accepted(Some(&location(&call))))
+}
+
+/// `GET …/states/console/output`.
+pub(crate) async fn output(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
+    let node = cluster.node(&call).await?;
+    call.query.only(&["cursor"])?;
+    let after = call.query.get("cursor").map(cursor).transpose()?;
+    let ConsoleAnswer::Read {
+        text,
+        cursor,
+        mut problem,
+    } = ask(&cluster, &call, &node, ConsoleRequest::Read(after)).await?
+    else {
+        return Err(ApiError::unexpected_reply());
+    };
+    // The errors of a BMC name its address and its user.
+    if problem.is_some()
+        && call
+            .access
+            .check_also("baremetal:node:get:last_error", || whose(&node))
+            .is_err()
+    {
+        problem = Some("no session with the BMC".to_owned());
+    }
+    Ok(Reply::of(&json!({
+        "text": text, "cursor": format!("{}-{}", cursor.stream, cursor.position), "problem": problem,
+        "restarted": after.is_some_and(|after| after.stream != cursor.stream),
+    })))
+}
+
+/// `GET …/states/console/history`.
+pub(crate) async fn history(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
+    let node = cluster.node(&call).await?;
+    call.query.only(&["search"])?;
+    let search = ConsoleRequest::Search(call.query.get("search").unwrap_or_default().to_owned());
+    let ConsoleAnswer::Search(lines) = ask(&cluster, &call, &node, search).await? else {
+        return Err(ApiError::unexpected_reply());
+    };
+    let lines = lines
+        .iter()
+        .map(|(at, text)| json!({"at": time(*at), "text": text}));
+    Ok(Reply::of(&json!({"lines": lines.collect::<Value>()})))
+}
+
+/// `POST …/states/console/input`.
+pub(crate) async fn input(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
+    let node = cluster.node(&call).await?;
+    call.query.only(&[])?;
+    let arguments = call.arguments(&["cursor", KEYSTROKES])?;
+    let stream = cursor(arguments.text("cursor")?)?.stream;
+    let keys = arguments
+        .get(KEYSTROKES)
+        .and_then(Value::as_str)
+        .filter(|keys| keys.len() <= KEYS_MAX);
+    let keys = keys
+        .ok_or_else(|| {
+            ApiError::bad(format!(
+                "{KEYSTROKES} must be a text of at most {KEYS_MAX} bytes."
+            ))
+        })?
+        .into();
+    ask(
+        &cluster,
+        &call,
+        &node,
+        ConsoleRequest::Type { stream, keys },
+    )
+    .await?;
+    Ok(Reply::accepted(None))
 }

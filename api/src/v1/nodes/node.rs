@@ -1,5 +1,6 @@
 //! `Node`: a node in the terms of the framework, and how a wish becomes edits of its record.
 
+use super::console::check_interface;
 use crate::cluster::{Change, Cluster, edited, find_node, whose};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -350,6 +351,7 @@ impl Node {
         };
         let wanted = with(base, &draft.slots);
         let composed = compose(&driver, Some(self.id), &wanted, &cluster.options().enabled)?;
+        check_interface(cluster, &driver, &composed.console)?;
         let interfaces = if changes_driver {
             draft.edit(NodeEdit::Driver(driver));
             composed
@@ -376,6 +378,7 @@ fn new_record(cluster: &Cluster, draft: Draft) -> Result<NodeRecord, ApiError> {
     let wanted = with(Interfaces::default(), &draft.slots);
     let enabled = &cluster.options().enabled;
     record.interfaces = compose(&record.driver, Some(record.id), &wanted, enabled)?;
+    check_interface(cluster, &record.driver, &record.interfaces.console)?;
     Ok(record)
 }
 

@@ -50,7 +50,7 @@ impl Answer {
         }
     }
 
-    fn data_of(data: &[u8]) -> Self {
+    pub(super) fn data_of(data: &[u8]) -> Self {
         let mut answer = Self::code(CompletionCode::OK);
         if let Some(room) = answer.bytes.get_mut(..data.len()) {
             room.copy_from_slice(data);

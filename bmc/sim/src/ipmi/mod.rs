@@ -6,6 +6,7 @@
 //! it is counted as a stray. Sections are those of the IPMI 2.0 specification, revision 1.1.
 
 mod commands;
+mod console;
 mod open;
 mod sensors;
 mod session;
@@ -30,6 +31,7 @@ const SUITES: [CipherSuite; 2] = [CipherSuite::Seventeen, CipherSuite::Three];
 #[derive(Default)]
 pub struct IpmiFace {
     sessions: Sessions,
+    serial: console::Serial,
     boot_flags: [u8; 5],
 }
 
@@ -69,10 +71,11 @@ impl IpmiFace {
                     self.outside_v20(core, &packet, exchange);
                 }
                 PayloadType::Ipmi => work = self.inside(core, &packet, exchange),
+                // A receipt gets no answer, and is no stray.
+                PayloadType::Console => return self.inside(core, &packet, exchange),
                 PayloadType::OpenResponse
                 | PayloadType::Rakp2
                 | PayloadType::Rakp4
-                | PayloadType::Console
                 | PayloadType::Other(_) => {}
             },
             Err(_) => {}
@@ -161,6 +164,7 @@ impl IpmiFace {
     ) -> Duration {
         let now = exchange.now;
         core.counters.sessions_expired += self.sessions.expire(now, core.limits.ipmi_idle);
+        self.serial.expire(&mut self.sessions);
         let Some(session) = self.sessions.find_mut(packet.session) else {
             return Duration::ZERO;
         };
@@ -177,6 +181,17 @@ impl IpmiFace {
             || active.keys.open(packet, exchange.clear).is_err()
             || !active.window.accept(packet.sequence)
         {
+            return Duration::ZERO;
+        }
+        if packet.kind == PayloadType::Console {
+            *last_seen = now;
+            self.serial.echo(
+                core,
+                &mut self.sessions,
+                packet.session,
+                exchange.clear,
+                exchange.out,
+            );
             return Duration::ZERO;
         }
         let Ok(request) = Request::decode(exchange.clear) else {
@@ -205,8 +220,10 @@ impl IpmiFace {
             session: id,
             remote: exchange.remote,
         };
-        let mut answer =
-            commands::inside(core, now, &request, active, &asker, &mut self.boot_flags);
+        let mut answer = match self.serial.command(id, &request) {
+            Some(outcome) => outcome.map_or_else(commands::Answer::code, commands::Answer::data_of),
+            None => commands::inside(core, now, &request, active, &asker, &mut self.boot_flags),
+        };
         if let Some(closing) = answer.closes
             && self.sessions.find_mut(closing).is_none()
         {

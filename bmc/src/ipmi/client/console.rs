@@ -1,6 +1,6 @@
-//! What a machine prints on its serial console while it boots, over its BMC (serial over LAN, §15).
+//! The serial console of a machine, over its BMC (serial over LAN, §15).
 //!
-//! It is only read, with a socket and a session of its own, so that no power command waits for it.
+//! It has a socket and a session of its own, so that no power command waits for it.
 
 use super::IpmiClient;
 use crate::ipmi::session::{
@@ -9,51 +9,63 @@ use crate::ipmi::session::{
 use crate::ipmi::wire::DATAGRAM_MAX;
 use crate::ipmi::wire::packet::decode;
 use crate::ipmi::wire::raw::RawCommand;
-use crate::screen::Screen;
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::env::Mono;
-use baton_model::machine::{BmcError, ErrorClass};
+use baton_model::machine::BmcError;
+use baton_model::port::console::Terminal;
 use rand::rngs::StdRng;
+use std::convert::Infallible;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::UdpSocket;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// Consoles that are read at once. Each takes a socket here, and one of the few sessions of its BMC.
-pub(super) const CONSOLES_MAX: usize = 256;
 /// How long one command may take.
 const BUDGET: Duration = Duration::from_secs(10);
-/// A BMC ends a session in which nothing was said for a minute (§6.12.15).
-const PROVE_EVERY: Duration = Duration::from_secs(20);
-/// Between two tries, for instance while the session of a conductor that has died still has the console.
-const TRY_EVERY: Duration = Duration::from_secs(20);
-/// Between two reports of what was printed.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+/// Silence after which the session is checked. A BMC ends it after a minute (§6.12.15), and tells nobody of a restart.
+const PROVE_EVERY: Duration = Duration::from_secs(10);
+/// Before the second try. It doubles up to [`PAUSE_MAX`].
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+/// Short beside the minutes that a BMC takes to restart.
+const PAUSE_MAX: Duration = Duration::from_secs(20);
+/// Keys in one packet: what the smallest buffers hold, and 3 KB/s at a round trip of 10 ms.
+const KEYS_MAX: usize = 32;
+/// Until keys are sent again. A BMC may hold its receipt back for some 100 ms, to send it with the echo.
+const REPEAT_AFTER: Duration = Duration::from_millis(500);
+/// Sends without a receipt, after which the session counts as lost: four seconds.
+const SENDS_MAX: u32 = 8;
 
 impl IpmiClient {
-    /// Tells the last lines that the machine has printed, whenever there are new ones, until the future is dropped. It ends if
-    /// the BMC has no serial console for us.
-    pub async fn listen(&self, target: &Arc<IpmiTarget>, tell: &(dyn Fn(String) + Send + Sync)) {
-        let Ok(_place) = self.consoles.try_acquire() else {
-            return;
-        };
+    /// Keeps the console connected to `terminal` until the future is dropped. It ends if the BMC has no serial console, or refuses
+    /// the login: more attempts could lock the user out.
+    pub async fn console(&self, target: &Arc<IpmiTarget>, terminal: &dyn Terminal) {
+        let mut pause = PAUSE_MIN;
         loop {
-            let read = async {
+            let began = Instant::now();
+            let session = async {
                 let address = self
                     .address(target, refusal(target), &mut { BUDGET })
                     .await?;
                 let mut console = Console::open(target, address, self.rng()).await?;
-                console.tell(tell).await
+                console.activate(terminal).await?;
+                terminal.connected(Ok(()));
+                console.relay(terminal).await
             };
-            let Err(error) = read.await else { return };
-            tracing::debug!(%error, "could not read a serial console");
-            if matches!(error, BmcError::Unsupported { .. })
-                || error.class() == ErrorClass::NeedsOperator
-            {
+            let Err(error) = session.await;
+            tracing::debug!(%error, "a serial console is not connected");
+            terminal.connected(Err(&error));
+            if matches!(
+                error,
+                BmcError::Unsupported { .. } | BmcError::Refused { .. }
+            ) {
                 return;
             }
-            tokio::time::sleep(TRY_EVERY).await;
+            if began.elapsed() > PAUSE_MAX {
+                pause = PAUSE_MIN;
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 }
@@ -94,7 +106,7 @@ impl Console {
             socket.connect(address).await?;
             std::io::Result::Ok(socket)
         };
-        let mut console = Self {
+        Ok(Self {
             conversation: Conversation::new(Arc::clone(target)),
             socket: socket
                 .await
@@ -105,61 +117,74 @@ impl Console {
             clear: Vec::new(),
             datagram: vec![0; DATAGRAM_MAX + 1],
             last: Printed::default(),
-        };
-        console.activate().await?;
-        Ok(console)
+        })
     }
 
-    async fn activate(&mut self) -> Result<(), BmcError> {
-        self.last = Printed::default();
+    async fn activate(&mut self, terminal: &dyn Terminal) -> Result<(), BmcError> {
         let activate = Job::Raw(RawCommand::ACTIVATE_CONSOLE, None);
-        self.run(activate).await.map(drop)
-    }
-
-    /// Reads for ever.
-    async fn tell(&mut self, tell: &(dyn Fn(String) + Send + Sync)) -> Result<(), BmcError> {
-        let mut screen = Screen::default();
-        loop {
-            screen.print(self.read().await?);
-            let until = Instant::now() + TELL_EVERY;
-            while let Ok(more) = timeout_at(until, self.read()).await {
-                screen.print(more?);
+        match self.run(activate).await {
+            // The session of a conductor that has died would keep the console for a minute.
+            Err(BmcError::Busy { .. }) if terminal.has_priority() => {
+                self.run(Job::Raw(RawCommand::DEACTIVATE_CONSOLE, None))
+                    .await?;
+                self.run(activate).await.map(drop)
             }
-            if let Some(lines) = screen.last_lines() {
-                tell(lines);
-            }
+            other => other.map(drop),
         }
     }
 
-    /// What is printed next. May be dropped at any time.
-    async fn read(&mut self) -> Result<&[u8], BmcError> {
-        loop {
-            let Ok(received) = timeout(PROVE_EVERY, self.socket.recv(&mut self.datagram)).await
-            else {
-                let session = self.conversation.session_ids();
-                self.run(Job::Identify).await?;
-                if self.conversation.session_ids() != session {
-                    self.activate().await?;
+    /// Carries output and keys until the session is lost. One packet of keys is on its way at a time (§15.9).
+    async fn relay(&mut self, terminal: &dyn Terminal) -> Result<Infallible, BmcError> {
+        let session = self.conversation.session_ids();
+        let (mut keys, mut number, mut sends) = (Vec::new(), 1, 0);
+        let (mut send_at, mut heard_at) = (Instant::now(), Instant::now());
+        while !self.last.is_over && sends <= SENDS_MAX && self.conversation.session_ids() == session
+        {
+            tokio::select! {
+                biased;
+                typed = terminal.typed(KEYS_MAX), if keys.is_empty() => keys = typed,
+                () = sleep_until(send_at), if !keys.is_empty() => {
+                    self.step(|conversation, _, _, io| conversation.press(number, &keys, io));
+                    (sends, send_at) = (sends + 1, Instant::now() + REPEAT_AFTER);
                 }
-                continue;
-            };
-            // An ICMP error of an earlier packet; whether the BMC is there will show.
-            let Ok(length) = received else { continue };
-            let mut last = self.last;
-            // Without its receipt the packet comes again.
-            let new = self.step(|conversation, now, datagram, io| {
-                let packet = decode(&datagram[..length]).ok()?;
-                conversation.printed(now, &packet, &mut last, io).ok()
-            });
-            self.last = last;
-            if last.is_over {
-                return Err(refusal(self.conversation.target()).session_over());
+                () = sleep_until(heard_at + PROVE_EVERY) => {
+                    self.run(Job::Identify).await?;
+                    heard_at = Instant::now();
+                }
+                // An error is ICMP for an earlier packet; whether the BMC is there will show.
+                received = self.socket.recv(&mut self.datagram) => {
+                    if let Some(new) = received.ok().and_then(|length| self.take(length)) {
+                        terminal.printed(new);
+                        heard_at = Instant::now();
+                    }
+                }
             }
-            let new = new.unwrap_or(0);
-            if new > 0 {
-                return Ok(&self.clear[self.clear.len() - new..]);
+            if let Some((_, taken)) = self
+                .last
+                .receipt
+                .take()
+                .filter(|(of, _)| *of == number && sends > 0)
+            {
+                keys.drain(..taken.min(keys.len()));
+                (number, sends) = (number % 15 + 1, 0);
+                if taken > 0 {
+                    send_at = Instant::now();
+                }
             }
         }
+        Err(refusal(self.conversation.target())
+            .unreachable("the session of the serial console has ended"))
+    }
+
+    /// What is new in the datagram, if it is a packet of this console.
+    fn take(&mut self, length: usize) -> Option<&[u8]> {
+        let mut last = self.last;
+        let new = self.step(|conversation, now, datagram, io| {
+            let packet = decode(&datagram[..length]).ok()?;
+            conversation.printed(now, &packet, &mut last, io).ok()
+        })?;
+        self.last = last;
+        Some(&self.clear[self.clear.len() - new..])
     }
 
     fn now(&self) -> Mono {

@@ -34,7 +34,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 
 /// Time for the polite end of one session; whoever does not answer ends it by himself within 63 s (§6.12.15).
@@ -107,7 +106,6 @@ pub struct IpmiClient {
     keep_boot: bool,
     /// Seeds the generators of serial consoles.
     rng: Mutex<StdRng>,
-    consoles: Semaphore,
     _tasks: Vec<AbortOnDropHandle<()>>,
 }
 
@@ -154,7 +152,6 @@ impl IpmiClient {
             closing: AtomicBool::new(false),
             keep_boot: settings.keep_boot,
             rng: Mutex::new(generator(entropy)),
-            consoles: Semaphore::new(console::CONSOLES_MAX),
             _tasks: tasks,
         })
     }

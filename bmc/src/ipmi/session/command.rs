@@ -6,6 +6,7 @@ use super::{Conversation, Ignored, Io, Job, PROOF_AFTER, Phase, Progress, Reply,
 use crate::ipmi::wire::code::CompletionCode;
 use crate::ipmi::wire::command::{Command, decode_privilege};
 use crate::ipmi::wire::packet::Packet20;
+use crate::ipmi::wire::raw::RawCommand;
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::env::Mono;
 use baton_model::machine::BmcError;
@@ -153,6 +154,13 @@ fn conclude(
         // §28.12, §28.13: 80h, parameter not supported.
         (Job::GetBoot | Job::SetBoot(..), CompletionCode(0x80)) => {
             Err(refusal.unsupported("it has no such boot option"))
+        }
+        // §24.1.
+        (Job::Raw(RawCommand::ACTIVATE_CONSOLE, _), CompletionCode(0x80 | 0x82)) => {
+            Err(refusal.busy("another session has the serial console"))
+        }
+        (Job::Raw(RawCommand::ACTIVATE_CONSOLE, _), CompletionCode(0x81)) => {
+            Err(refusal.declined("serial over LAN is disabled in its settings"))
         }
         // It may have been carried out.
         (job, CompletionCode::TIMEOUT) if job.at_most_once() => Err(refusal.garbled(code)),

@@ -12,9 +12,23 @@ pub struct Printed {
     characters: usize,
     /// The BMC has closed the console.
     pub is_over: bool,
+    /// The number of our packet that it has answered last, and how many of its keys it has taken.
+    pub receipt: Option<(u8, usize)>,
 }
 
 impl Conversation {
+    /// Puts a packet with keys into `io.out`. The BMC knows a repeated one by its number.
+    pub fn press(&mut self, number: u8, text: &[u8], io: &mut Io<'_>) {
+        if let Phase::Open(link) = &mut self.phase {
+            let packet = ConsolePacket {
+                number,
+                text,
+                ..ConsolePacket::default()
+            };
+            link.seal(PayloadType::Console, &packet, io);
+        }
+    }
+
     /// Takes a packet of the serial console and puts the receipt into `io.out`. So many characters at the end of `io.clear` are new.
     ///
     /// # Errors
@@ -35,9 +49,16 @@ impl Conversation {
             number,
             is_over,
             text,
-            ..
+            receipt,
+            accepted,
+            is_full,
         } = ConsolePacket::decode(io.clear)?;
         last.is_over |= is_over;
+        if receipt != 0 {
+            // Some BMCs do not count what they take.
+            let is_all = accepted == 0 && !is_full;
+            last.receipt = Some((receipt, if is_all { usize::MAX } else { accepted.into() }));
+        }
         if number == 0 {
             return Ok(0);
         }
@@ -54,11 +75,9 @@ impl Conversation {
             ..*last
         };
         let receipt = ConsolePacket {
-            number: 0,
             receipt: number,
             accepted: u8::try_from(length).unwrap_or(u8::MAX),
-            is_over: false,
-            text: &[],
+            ..ConsolePacket::default()
         };
         link.seal(PayloadType::Console, &receipt, io);
         Ok(length.saturating_sub(known))

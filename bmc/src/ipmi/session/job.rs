@@ -82,7 +82,7 @@ impl Job {
                     | ControlAction::PowerCycle
                     | ControlAction::PulseDiagnostic
             ),
-            Self::Raw(RawCommand::ACTIVATE_CONSOLE, _) => false,
+            Self::Raw(RawCommand::ACTIVATE_CONSOLE | RawCommand::DEACTIVATE_CONSOLE, _) => false,
             // What it does is not known.
             Self::Raw(..) => true,
             Self::PowerState

@@ -5,9 +5,11 @@ use super::{Encode, WireError};
 
 /// A bit of the status of a BMC (table 15-2).
 const DEACTIVATED: u8 = 0x10;
+/// Another one: not all characters were taken.
+const NACK: u8 = 0x40;
 
 /// Characters from one side, the receipt for those of the other, or both.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConsolePacket<'a> {
     /// Its number, 1 to 15; 0 if it is only a receipt.
     pub number: u8,
@@ -15,6 +17,8 @@ pub struct ConsolePacket<'a> {
     pub receipt: u8,
     /// How many characters of that packet were taken.
     pub accepted: u8,
+    /// The BMC has no room for the others now.
+    pub is_full: bool,
     /// The BMC has closed the console, for instance because somebody else took it.
     pub is_over: bool,
     /// The characters.
@@ -33,6 +37,7 @@ impl<'a> ConsolePacket<'a> {
             number: number & 0x0F,
             receipt: receipt & 0x0F,
             accepted,
+            is_full: status & NACK != 0,
             is_over: status & DEACTIVATED != 0,
             text: reader.rest(),
         })

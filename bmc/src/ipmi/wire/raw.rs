@@ -30,6 +30,13 @@ impl RawCommand {
         raw
     };
 
+    /// Deactivate Payload (§24.2): the first serial console, whichever session has it.
+    pub const DEACTIVATE_CONSOLE: Self = {
+        let mut raw = Self::ACTIVATE_CONSOLE;
+        (raw.number, raw.data[2]) = (0x49, 0);
+        raw
+    };
+
     const fn of(netfn: NetFn, number: u8) -> Self {
         Self {
             netfn,

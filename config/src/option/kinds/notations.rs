@@ -2,6 +2,7 @@
 
 use super::{Kind, Misfit, Raw, Seconds, not_a};
 use baton_model::ids::ConductorId;
+use std::ops::Range;
 use std::time::Duration;
 
 /// How long one call of a fake interface takes: fixed, or drawn from the triangle that starts at its mode `shortest`
@@ -78,6 +79,30 @@ impl Kind for HostPort {
     }
     fn write(value: &String) -> Raw {
         Raw::Text(value.clone())
+    }
+}
+
+/// TCP ports, written `10000:20000`. As in Ironic, the second number is not one of them.
+pub enum PortRange {}
+
+impl Kind for PortRange {
+    type Type = Range<u16>;
+    fn describe() -> String {
+        "port range `start:stop`, with start below stop".into()
+    }
+    fn read(raw: &Raw) -> Result<Range<u16>, Misfit> {
+        let Raw::Text(text) = raw else {
+            return Err(not_a::<Self>());
+        };
+        let ends = text.split_once(':');
+        let ports: Option<Range<u16>> =
+            ends.and_then(|(start, stop)| Some(start.parse().ok()?..stop.parse().ok()?));
+        ports
+            .filter(|ports| ports.start > 0 && !ports.is_empty())
+            .ok_or_else(not_a::<Self>)
+    }
+    fn write(value: &Range<u16>) -> Raw {
+        Raw::Text(format!("{}:{}", value.start, value.end))
     }
 }
 

@@ -25,6 +25,7 @@ pub fn check_request(
     match request {
         NodeRequest::SyncNow
         | NodeRequest::Inspect
+        | NodeRequest::Console(_)
         | NodeRequest::Heartbeat(_)
         | NodeRequest::Seen(_) => return Ok(()),
         NodeRequest::Ask(call) => return ask::check(node, call),

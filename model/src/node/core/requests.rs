@@ -65,6 +65,11 @@ impl NodeCore {
                     answer: Ok(NodeAnswer::Accepted),
                 });
             }
+            // The actor has the console, and answers before the core is asked.
+            NodeRequest::Console(_) => {
+                let answer = Err(Refused::no_console(self.record.id).into());
+                out.push(Effect::Answer { asker, answer });
+            }
             NodeRequest::Ask(inquiry) => self.ask_for(context, asker, inquiry, out),
             NodeRequest::Heartbeat(heartbeat) => self.on_heartbeat(context, asker, &heartbeat, out),
             NodeRequest::Seen(what) => {

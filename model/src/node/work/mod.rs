@@ -189,6 +189,7 @@ pub(super) fn of_request(
         }
         NodeRequest::SyncNow
         | NodeRequest::Inspect
+        | NodeRequest::Console(_)
         | NodeRequest::Ask(_)
         | NodeRequest::Heartbeat(_)
         | NodeRequest::Seen(_) => return None,

@@ -13,7 +13,7 @@ const SECRET_DIGITS: usize = 16;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(crate) struct Screen {
+pub struct Screen {
     lines: VecDeque<String>,
     line: Vec<u8>,
     place: Place,
@@ -33,7 +33,7 @@ enum Place {
 
 impl Screen {
     /// Takes what was printed.
-    pub(crate) fn print(&mut self, text: &[u8]) {
+    pub fn print(&mut self, text: &[u8]) {
         for &byte in text {
             match (self.place, byte) {
                 (_, 0x1B) => self.place = Place::Escape,
@@ -48,7 +48,7 @@ impl Screen {
                 }
                 (Place::Sequence, _) => {}
                 (Place::Text, b'\n' | b'\r') => self.end_line(),
-                (Place::Text, b'\t') => self.line.push(b' '),
+                (Place::Text, b'\t') if self.line.last() != Some(&b' ') => self.line.push(b' '),
                 (Place::Text, byte) if byte >= b' ' && self.line.len() < CHARACTERS_MAX * 8 => {
                     self.line.push(byte);
                 }
@@ -70,7 +70,7 @@ impl Screen {
     }
 
     /// The last lines, if there are new ones since they were asked for.
-    pub(crate) fn last_lines(&mut self) -> Option<String> {
+    pub fn last_lines(&mut self) -> Option<String> {
         let lines = self.lines.make_contiguous();
         std::mem::take(&mut self.is_new).then(|| lines.join(" / "))
     }
@@ -91,7 +91,12 @@ fn readable(line: &[u8]) -> String {
         }
     });
     let words: Vec<&str> = words.collect();
-    words.join(" ").chars().take(CHARACTERS_MAX).collect()
+    words
+        .join(" ")
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(CHARACTERS_MAX)
+        .collect()
 }
 
 #[cfg(test)]

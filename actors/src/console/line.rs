@@ -1,0 +1,275 @@
+//! Where the BMC session and the users of one console meet: the history, and the keys that wait for the BMC.
+
+use super::shared::Consoles;
+use baton_model::console::{History, Screen};
+use baton_model::ids::RequestId;
+use baton_model::machine::BmcError;
+use baton_model::node::edit::Refused;
+use baton_model::port::BoxFuture;
+use baton_model::port::console::{ConsoleAnswer, ConsoleRequest, Cursor, KEYS_MAX, Terminal};
+use baton_model::port::node::NodeError;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+/// Readers of one console: a team, and not all that the conductor has.
+const READERS_MAX: usize = 16;
+/// How long a request waits for output, or for room for its keys. The router gives a conductor five seconds.
+const WAIT: Duration = Duration::from_secs(3);
+
+/// See the module.
+pub(crate) struct Line {
+    pub(super) all: Arc<Consoles>,
+    stream: u64,
+    readers: Semaphore,
+    state: Mutex<State>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    is_enabled: bool,
+    history: Option<(History, OwnedSemaphorePermit)>,
+    boot: Option<Screen>,
+    /// Why there is no session.
+    problem: Option<String>,
+    /// Of the TCP port, or why there is none; `None` before the first attempt.
+    url: Option<Result<String, String>>,
+    keys: Vec<u8>,
+    /// The last requests that typed. The router repeats one whose answer was lost.
+    typed: VecDeque<RequestId>,
+}
+
+fn conflict(text: impl Into<Box<str>>) -> NodeError {
+    Refused::new(409, text).into()
+}
+
+impl Line {
+    pub(super) fn new(all: Arc<Consoles>) -> Self {
+        Self {
+            stream: all.env.entropy.next_u64(),
+            all,
+            readers: Semaphore::new(READERS_MAX),
+            state: Mutex::default(),
+            changed: Notify::new(),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.state());
+        self.changed.notify_waiters();
+    }
+
+    async fn until<T>(&self, look: impl Fn(&mut State) -> Option<T>) -> T {
+        loop {
+            let changed = self.changed.notified();
+            if let Some(found) = look(&mut self.state()) {
+                return found;
+            }
+            changed.await;
+        }
+    }
+
+    /// Whether the conductor has room for it.
+    pub(super) fn enable(&self) -> bool {
+        let mut state = self.state();
+        if state.history.is_none()
+            && let Ok(place) = self.all.histories.clone().try_acquire_owned()
+        {
+            let bytes_max = usize::from(self.all.options.history_kib) << 10;
+            state.history = Some((History::new(bytes_max), place));
+        }
+        state.url = None;
+        state.is_enabled = state.history.is_some();
+        state.is_enabled
+    }
+
+    pub(super) fn disable(&self) {
+        self.change(|state| {
+            state.is_enabled = false;
+            state.keys.clear();
+        });
+    }
+
+    /// Drops the history, unless the console is enabled again.
+    pub(super) fn forget(&self) {
+        let mut state = self.state();
+        if !state.is_enabled {
+            state.history = None;
+        }
+    }
+
+    pub(super) fn keep_last_lines(&self, is_wanted: bool) {
+        self.state().boot = is_wanted.then(Screen::default);
+    }
+
+    pub(super) fn last_lines(&self) -> Option<String> {
+        self.state().boot.as_mut()?.last_lines()
+    }
+
+    pub(super) fn set_url(&self, url: Result<String, String>) {
+        self.state().url = Some(url);
+    }
+
+    /// Keys do not wait for the next session: the machine may show another prompt by then.
+    pub(super) fn set_problem(&self, problem: Option<String>) {
+        self.change(|state| {
+            state.problem = problem;
+            state.keys.clear();
+        });
+    }
+
+    /// Room for one more reader.
+    pub(super) fn admit(&self) -> Result<[SemaphorePermit<'_>; 2], Refused> {
+        let full = |what| Refused::new(429, format!("This {what} has too many readers."));
+        let here = self.readers.try_acquire().map_err(|_| full("console"))?;
+        Ok([
+            here,
+            self.all
+                .readers
+                .try_acquire()
+                .map_err(|_| full("conductor"))?,
+        ])
+    }
+
+    /// Looks at the history. If the console was closed meanwhile, the router asks again.
+    pub(super) fn history<T>(&self, look: impl FnOnce(&History) -> T) -> Result<T, NodeError> {
+        let mut state = self.state();
+        let (history, _) = state.history.as_mut().ok_or(NodeError::NotOwner(None))?;
+        history.expire(self.all.env.clock.wall());
+        Ok(look(history))
+    }
+
+    /// Waits until there is output after this position, or the session begins or ends.
+    pub(super) async fn news(&self, position: u64) {
+        let problem = self.state().problem.clone();
+        self.until(|state| {
+            let end = state.history.as_ref().map(|(history, _)| history.end());
+            (end != Some(position) || state.problem != problem).then_some(())
+        })
+        .await;
+    }
+
+    /// Queues all keys or none; waits for room.
+    pub(super) async fn press(&self, keys: &[u8], id: Option<&RequestId>) -> Result<(), NodeError> {
+        self.until(|state| {
+            if id.is_some_and(|id| state.typed.contains(id)) {
+                return Some(Ok(()));
+            }
+            if !state.is_enabled || state.problem.is_some() {
+                return Some(Err(conflict(
+                    "Nothing was typed: there is no session with the BMC.",
+                )));
+            }
+            (state.keys.len() + keys.len() <= KEYS_MAX).then(|| {
+                state.keys.extend(keys);
+                state.typed.extend(id.cloned());
+                if state.typed.len() > READERS_MAX {
+                    state.typed.pop_front();
+                }
+                self.changed.notify_waiters();
+                Ok(())
+            })
+        })
+        .await
+    }
+
+    /// Answers a user of a console that the record calls enabled.
+    pub(crate) async fn answer(
+        &self,
+        id: RequestId,
+        request: ConsoleRequest,
+    ) -> Result<ConsoleAnswer, NodeError> {
+        if !self.state().is_enabled {
+            return Err(conflict(
+                "The conductor of this node has no room for another console; see `[console] consoles_max`.",
+            ));
+        }
+        match request {
+            ConsoleRequest::Url if self.all.options.socat_address.is_none() => {
+                Ok(ConsoleAnswer::Url(None))
+            }
+            ConsoleRequest::Url => {
+                let url = self.state().url.clone().ok_or(NodeError::NotOwner(None))?;
+                let url = url.map_err(|reason| NodeError::Unavailable {
+                    reason: reason.into(),
+                    retry_after_s: 1,
+                })?;
+                Ok(ConsoleAnswer::Url(Some(url)))
+            }
+            ConsoleRequest::Read(after) => self.read(after).await,
+            ConsoleRequest::Search(words) => {
+                self.history(|history| ConsoleAnswer::Search(history.search(&words)))
+            }
+            ConsoleRequest::Type { stream, .. } if stream != self.stream => Err(conflict(
+                "Nothing was typed: the console has started again since it was read.",
+            )),
+            ConsoleRequest::Type { keys, .. } => {
+                let _place = self.admit()?;
+                let pressed = timeout(WAIT, self.press(&keys, Some(&id))).await;
+                pressed.map_err(|_| {
+                    conflict("Nothing was typed: the BMC has not taken the earlier keys yet.")
+                })??;
+                Ok(ConsoleAnswer::Type)
+            }
+        }
+    }
+
+    async fn read(&self, after: Option<Cursor>) -> Result<ConsoleAnswer, NodeError> {
+        let _place = self.admit()?;
+        let stream = self.stream;
+        let after = after
+            .filter(|cursor| cursor.stream == stream)
+            .map(|cursor| cursor.position);
+        if let Some(position) = after {
+            timeout(WAIT, self.news(position)).await.unwrap_or_default();
+        }
+        let problem = self.state().problem.clone();
+        self.history(|history| ConsoleAnswer::Read {
+            text: history.since(after).to_owned(),
+            cursor: Cursor {
+                stream,
+                position: history.end(),
+            },
+            problem,
+        })
+    }
+}
+
+impl Terminal for Line {
+    fn connected(&self, outcome: Result<(), &BmcError>) {
+        self.set_problem(outcome.err().map(ToString::to_string));
+    }
+
+    fn printed(&self, bytes: &[u8]) {
+        self.change(|state| {
+            if let Some(screen) = &mut state.boot {
+                screen.print(bytes);
+            }
+            if let (true, Some((history, _))) = (state.is_enabled, &mut state.history) {
+                history.print(self.all.env.clock.wall(), bytes);
+            }
+        });
+    }
+
+    fn typed(&self, bytes_max: usize) -> BoxFuture<'_, Vec<u8>> {
+        Box::pin(self.until(move |state| {
+            let count = state.keys.len().min(bytes_max);
+            (count > 0).then(|| {
+                self.changed.notify_waiters();
+                state.keys.drain(..count).collect()
+            })
+        }))
+    }
+
+    /// A conductor that is cut off must not take the console back from the next one.
+    fn has_priority(&self) -> bool {
+        self.state().is_enabled && !self.all.lease.remaining().is_zero()
+    }
+}

@@ -1,0 +1,130 @@
+//! The serial console of a node on its conductor. One BMC session serves the timeline during a boot and all users.
+//!
+//! Everything here follows from the node's record, so the next conductor builds the same, with an empty history.
+
+mod line;
+mod port;
+mod shared;
+
+pub(crate) use shared::Consoles;
+
+use baton_model::console::Tenancy;
+use baton_model::driver::BmcTarget;
+use baton_model::ids::LogIndex;
+use line::Line;
+use shared::Task;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Between two reports of what a booting machine has printed.
+const TELL_EVERY: Duration = Duration::from_secs(1);
+/// How long a disabled console keeps its history. Nova disables and enables a console each time a user asks for it.
+const LINGER: Duration = Duration::from_secs(60);
+
+/// The console of one machine for one tenant. Dropping it ends the session, the history and all connections.
+pub(crate) struct Console {
+    pub(crate) tenancy: Tenancy,
+    pub(crate) line: Arc<Line>,
+    /// With the reason for its login: a refused one is not repeated without a new reason.
+    session: Option<(BmcTarget, LogIndex, Task)>,
+    boot: Option<Task>,
+    /// While it is enabled, with `ipmi_terminal_port`.
+    port: Option<(Option<u16>, Task)>,
+    linger: Option<Task>,
+}
+
+impl Console {
+    pub(crate) fn new(all: Arc<Consoles>, tenancy: Tenancy) -> Self {
+        Self {
+            tenancy,
+            line: Arc::new(Line::new(all)),
+            session: None,
+            boot: None,
+            port: None,
+            linger: None,
+        }
+    }
+
+    /// Whether nothing is lost if it is dropped.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.boot.is_none()
+            && self.port.is_none()
+            && self.linger.as_ref().is_none_or(Task::is_finished)
+    }
+
+    /// Opens it for users, if the conductor has room.
+    pub(crate) fn enable(&mut self, port: Option<u16>) {
+        if self.port.as_ref().is_none_or(|(has, _)| *has != port) && self.line.enable() {
+            self.linger = None;
+            self.session.take_if(|(.., task)| task.is_finished());
+            self.port = Some((
+                port,
+                self.line.all.spawn(port::serve(self.line.clone(), port)),
+            ));
+        }
+    }
+
+    pub(crate) fn disable(&mut self) {
+        if self.port.take().is_some() {
+            let line = self.line.clone();
+            line.disable();
+            self.linger = Some(self.line.all.spawn(async move {
+                tokio::time::sleep(LINGER).await;
+                line.forget();
+            }));
+        }
+    }
+
+    /// Tells the last lines whenever there are new ones, or stops that.
+    pub(crate) fn report_boot(&mut self, tell: Option<impl Fn(String) + Send + 'static>) {
+        let Some(tell) = tell else {
+            self.boot = None;
+            self.line.keep_last_lines(false);
+            return;
+        };
+        if self.boot.is_none()
+            && let Ok(place) = self.line.all.boots.clone().try_acquire_owned()
+        {
+            let line = self.line.clone();
+            line.keep_last_lines(true);
+            self.boot = Some(self.line.all.spawn(async move {
+                let _place = place;
+                loop {
+                    tokio::time::sleep(TELL_EVERY).await;
+                    if let Some(lines) = line.last_lines() {
+                        tell(lines);
+                    }
+                }
+            }));
+        }
+    }
+
+    /// Keeps a session with this BMC while somebody needs one. An error says why there must be none.
+    pub(crate) fn connect(&mut self, target: Result<BmcTarget, String>, login: LogIndex) {
+        match target {
+            Ok(_) if self.boot.is_none() && self.port.is_none() => self.session = None,
+            Ok(target) => {
+                self.session.take_if(|(has, tried, task)| {
+                    *has != target || (task.is_finished() && *tried != login)
+                });
+                self.session.get_or_insert_with(|| {
+                    let (line, bmc) = (self.line.clone(), target.clone());
+                    line.set_problem(Some("connecting to the BMC".to_owned()));
+                    let session = async move { line.all.machines.console(&bmc, &*line).await };
+                    (target, login, self.line.all.spawn(session))
+                });
+            }
+            Err(problem) => {
+                self.session = None;
+                self.line.set_problem(Some(problem));
+            }
+        }
+    }
+}
+
+impl Drop for Console {
+    fn drop(&mut self) {
+        self.line.disable();
+        self.line.forget();
+    }
+}

@@ -1,0 +1,119 @@
+//! The TCP port of a console, as Nova's serial proxy expects it: plain bytes both ways. It has no login, so only listed addresses
+//! may connect, and they get nothing that was printed before.
+
+use super::line::Line;
+use super::shared::Consoles;
+use baton_model::console::History;
+use baton_model::port::console::Terminal as _;
+use std::error::Error;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// Between two attempts to get a port, a connection or the lease. The API waits three seconds for the port.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Serves until it is dropped, which closes all connections.
+pub(super) async fn serve(line: Arc<Line>, port: Option<u16>) {
+    let all = &line.all;
+    let Some(ip) = all.options.socat_address else {
+        return;
+    };
+    let (listener, address) = loop {
+        match bind(all, ip, port).await {
+            Ok(bound) => break bound,
+            Err(error) => line.set_url(Err(format!(
+                "the console has no TCP port on {ip}: {error}; check `ipmi_terminal_port` and `[console] port_range`"
+            ))),
+        }
+        sleep(PAUSE).await;
+    };
+    line.set_url(Ok(if ip.is_unspecified() {
+        format!("tcp://{}:{}", all.host, address.port())
+    } else {
+        format!("tcp://{address}")
+    }));
+    let (mut connections, mut has_warned) = (JoinSet::new(), false);
+    loop {
+        let Ok((stream, client)) = listener.accept().await else {
+            sleep(PAUSE).await;
+            continue;
+        };
+        while connections.try_join_next().is_some() {}
+        if all
+            .options
+            .socat_allowed_clients
+            .contains(&client.ip().to_canonical())
+        {
+            let line = line.clone();
+            connections.spawn(async move {
+                if let Err(error) = relay(&line, stream).await {
+                    tracing::debug!(%client, %error, "closed a connection to a console");
+                }
+            });
+        } else if !std::mem::replace(&mut has_warned, true) {
+            tracing::warn!(%client, %address, "refused a connection to a console; see `[console] socat_allowed_clients`");
+        }
+    }
+}
+
+async fn bind(
+    all: &Consoles,
+    ip: IpAddr,
+    port: Option<u16>,
+) -> io::Result<(TcpListener, SocketAddr)> {
+    let mut ports: Vec<u16> = match (port, &all.options.port_range) {
+        (None, Some(ranges)) if !ranges.is_empty() => ranges.iter().cloned().flatten().collect(),
+        _ => vec![port.unwrap_or(0)],
+    };
+    // A token of Nova names a port. With the lowest free one, an old token would soon lead to another machine.
+    let first = usize::try_from(all.env.entropy.next_u64() % ports.len() as u64);
+    ports.rotate_left(first.unwrap_or(0));
+    let addresses: Vec<SocketAddr> = ports.into_iter().map(|port| (ip, port).into()).collect();
+    let listener = TcpListener::bind(addresses.as_slice()).await?;
+    let address = listener.local_addr()?;
+    Ok((listener, address))
+}
+
+/// Waits while this conductor is cut off: the machine may have another tenant by now.
+async fn lease(line: &Line) {
+    while !line.has_priority() {
+        sleep(PAUSE).await;
+    }
+}
+
+async fn relay(line: &Line, mut stream: TcpStream) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let _place = line.admit()?;
+    stream.set_nodelay(true)?;
+    let idle = Some(line.all.options.terminal_timeout).filter(|idle| !idle.is_zero());
+    let idle = idle.unwrap_or(Duration::MAX);
+    let (mut position, mut keys) = (line.history(History::end)?, [0; 256]);
+    loop {
+        let count = tokio::select! {
+            biased;
+            count = stream.read(&mut keys) => match count? {
+                0 => return Ok(()),
+                count => count,
+            },
+            news = timeout(idle, line.news(position)) => news.map(|()| 0)?,
+        };
+        lease(line).await;
+        if count > 0
+            && timeout(idle, line.press(&keys[..count], None))
+                .await?
+                .is_err()
+        {
+            // The reason has the address and the user of the BMC, which a tenant must not learn.
+            let notice = b"\r\n[the console is not connected; nothing was typed]\r\n";
+            timeout(idle, stream.write_all(notice)).await??;
+        }
+        let text;
+        (text, position) = line.history(|all| (all.since(Some(position)).to_owned(), all.end()))?;
+        timeout(idle, stream.write_all(text.as_bytes())).await??;
+    }
+}

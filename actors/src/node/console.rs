@@ -1,0 +1,88 @@
+//! How a node actor keeps the serial console in line with the record.
+
+use super::{Ask, NodeActor};
+use crate::console::Console;
+use actix::{AsyncContext as _, Context, ResponseFuture};
+use baton_model::console::{Tenancy, is_enabled};
+use baton_model::driver::{BmcTarget, ipmi};
+use baton_model::hardware::PowerDriver;
+use baton_model::ids::RequestId;
+use baton_model::node::edit::Refused;
+use baton_model::node::ramdisk::Ramdisk;
+use baton_model::pool::MachineKey;
+use baton_model::port::console::ConsoleRequest;
+use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest, PRINTS};
+use std::sync::Arc;
+
+impl NodeActor {
+    /// Has a session while the console is enabled or the machine boots the ramdisk, and only then: a BMC has few sessions.
+    pub(super) fn update_console(&mut self, ctx: &Context<Self>) {
+        let record = self.core.record().clone();
+        let enabled = is_enabled(&record) && self.is_owner();
+        // In maintenance, whoever works on the machine may want its console in another program.
+        let boots = !record.maintenance
+            && Ramdisk::is_awaited(&record)
+            && (enabled || PowerDriver::of(&record) == PowerDriver::Ipmi);
+        self.console
+            .take_if(|console| console.is_idle() || console.tenancy != Tenancy::of(&record));
+        let is_needed = enabled || boots || self.console.is_some();
+        let Some(all) = self.shared.consoles.get().filter(|_| is_needed) else {
+            return;
+        };
+        let target = self.console_target();
+        let console = self
+            .console
+            .get_or_insert_with(|| Box::new(Console::new(all.clone(), Tenancy::of(&record))));
+        if enabled {
+            console.enable(ipmi::terminal_port(&record.driver_info.to_map()));
+        } else {
+            console.disable();
+        }
+        let node = ctx.address();
+        console.report_boot(boots.then_some(move |lines| {
+            let request = NodeRequest::Seen(format!("{PRINTS}: {lines}").into());
+            let id = RequestId("console".into());
+            // The next lines come soon.
+            drop(node.try_send(Ask { id, request }));
+        }));
+        console.connect(target, record.login_reason);
+    }
+
+    fn is_owner(&self) -> bool {
+        self.shared.state.read().owner(self.core.record()) == Some(self.shared.lease.me())
+    }
+
+    /// The BMC by its `ipmi_*` keys, whatever the power interface is; or why it must be left alone.
+    fn console_target(&self) -> Result<BmcTarget, String> {
+        let record = self.core.record();
+        if record.login_refused.is_some() {
+            return Err("the BMC has refused the login; correct driver_info".to_owned());
+        }
+        let target = ipmi::parse(self.id, &record.driver_info.to_map());
+        let target = BmcTarget::Ipmi(Arc::new(target.map_err(|error| error.to_string())?));
+        let state = self.shared.state.read();
+        match MachineKey::of(self.id, &target).and_then(|machine| state.rival(machine, self.id)) {
+            Some(_) => Err("another node has the same BMC address".to_owned()),
+            None => Ok(target),
+        }
+    }
+
+    pub(super) fn ask_console(
+        &mut self,
+        id: RequestId,
+        request: ConsoleRequest,
+        ctx: &mut Context<Self>,
+    ) -> ResponseFuture<Result<NodeAnswer, NodeError>> {
+        self.refresh(ctx);
+        self.update_console(ctx);
+        let line = if is_enabled(self.core.record()) {
+            let console = self.console.as_ref().filter(|_| self.is_owner());
+            console
+                .map(|console| console.line.clone())
+                .ok_or(NodeError::NotOwner(None))
+        } else {
+            Err(Refused::no_console(self.id).into())
+        };
+        Box::pin(async move { line?.answer(id, request).await.map(NodeAnswer::Console) })
+    }
+}

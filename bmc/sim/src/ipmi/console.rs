@@ -1,0 +1,93 @@
+//! The serial console of a simulated machine (§15, §24). One session has it at a time. The machine echoes what is typed, and
+//! answers Enter with a login prompt; it prints nothing by itself.
+
+use super::session::{Phase, Sessions};
+use crate::core::Core;
+use baton_bmc::ipmi::wire::code::CompletionCode;
+use baton_bmc::ipmi::wire::console::ConsolePacket;
+use baton_bmc::ipmi::wire::message::{NetFn, Request};
+use baton_bmc::ipmi::wire::packet::PayloadType;
+use baton_bmc::ipmi::wire::raw::RawCommand;
+
+/// Keys that are taken of one packet: few, as of a UART with a small buffer, so that clients have to send the rest again.
+const KEYS_MAX: usize = 8;
+/// The payload is already active, or already inactive (§24.1, §24.2).
+const ALREADY: CompletionCode = CompletionCode(0x80);
+/// The answer to Activate Payload: packets of 255 bytes both ways, port 623, no VLAN.
+const ACTIVATED: [u8; 12] = [0, 0, 0, 0, 0xFF, 0, 0xFF, 0, 0x6F, 0x02, 0xFF, 0xFF];
+
+/// Which session has the console.
+#[derive(Default)]
+pub(super) struct Serial(Option<u32>);
+
+impl Serial {
+    /// The console is free once its session has ended.
+    pub(super) fn expire(&mut self, sessions: &mut Sessions) {
+        self.0.take_if(|id| sessions.find_mut(*id).is_none());
+    }
+
+    /// The answer, if the request is about the console.
+    pub(super) fn command(
+        &mut self,
+        session: u32,
+        request: &Request<'_>,
+    ) -> Option<Result<&'static [u8], CompletionCode>> {
+        let is = |raw: RawCommand| request.netfn == NetFn::APP && request.command == raw.number;
+        if is(RawCommand::DEACTIVATE_CONSOLE) {
+            return Some(self.0.take().map(|_| &[][..]).ok_or(ALREADY));
+        }
+        is(RawCommand::ACTIVATE_CONSOLE).then(|| match self.0 {
+            Some(_) => Err(ALREADY),
+            None => {
+                self.0 = Some(session);
+                Ok(&ACTIVATED[..])
+            }
+        })
+    }
+
+    /// Answers keys. The echo has the number of their packet, so a repeated packet gets a repeated echo.
+    pub(super) fn echo(
+        &self,
+        core: &mut Core,
+        sessions: &mut Sessions,
+        id: u32,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) {
+        let (Ok(typed), Some(session)) = (ConsolePacket::decode(payload), sessions.find_mut(id))
+        else {
+            return;
+        };
+        let Phase::Active(active) = &mut session.phase else {
+            return;
+        };
+        if typed.number == 0 || self.0 != Some(id) {
+            return;
+        }
+        let (mut text, mut accepted) = (Vec::new(), 0);
+        for key in typed.text.iter().take(KEYS_MAX) {
+            accepted += 1;
+            text.extend_from_slice(match key {
+                b'\r' => b"\r\n\x1b[32msimulated\x1b[m login: ",
+                0x08 | 0x7F => b"\x08 \x08",
+                key => std::slice::from_ref(key),
+            });
+        }
+        let echo = ConsolePacket {
+            number: typed.number,
+            receipt: typed.number,
+            accepted,
+            text: &text,
+            ..ConsolePacket::default()
+        };
+        active.sequence = active.sequence.wrapping_add(1).max(1);
+        active.keys.seal(
+            out,
+            PayloadType::Console,
+            session.console_id,
+            active.sequence,
+            core.draw.bytes16(),
+            &echo,
+        );
+    }
+}

@@ -1,0 +1,26 @@
+//! `[console]`: serial consoles.
+
+use crate::option::kinds::{PortRange, Seconds};
+use crate::option::raw::Nothing;
+use crate::option::section::section;
+use std::net::IpAddr;
+
+section! {
+    /// Serial consoles of nodes with the console interface `ipmitool-socat`. The page and `baton console` work with the defaults.
+    pub struct ConsoleSection in "console";
+    fixed because "open consoles keep their ports and their memory";
+
+    /// Address on which each enabled console gets a TCP port, for Nova's serial proxy. The port has no login and no encryption.
+    /// Unset: no ports are opened.
+    socat_address: Option<IpAddr> = Nothing;
+    /// Addresses that may connect to these ports: those of Nova's serial proxies.
+    socat_allowed_clients: Vec<IpAddr> = ["127.0.0.1", "::1"], ours;
+    /// Ports for nodes without `ipmi_terminal_port`. Unset: any free port.
+    port_range: Option<Vec<PortRange>> = Nothing;
+    /// A connection to such a port is closed when nothing was printed or typed for so long. 0: never.
+    terminal_timeout: Seconds = 600;
+    /// Enabled consoles that this conductor serves. Each takes two sockets and the memory of its history.
+    consoles_max: u16 = 1000, ours, min(1);
+    /// Output that is kept in memory for each enabled console, in KiB.
+    history_kib: u16 = 256, ours, min(16), max(1024);
+}

@@ -1,0 +1,141 @@
+//! Makes what a machine prints safe for a terminal. Text, colours, cursor movement and erasing pass. Everything else is dropped:
+//! it could set the clipboard or the title, or make the terminal answer as if its user had typed.
+
+/// The longest sequence that passes. Two 24-bit colours need 36 bytes.
+const SEQUENCE_MAX: usize = 48;
+/// Last characters of the control sequences that only draw (ECMA-48 §8.3, and `r`, `s`, `u` of DEC and SCO).
+const DRAWING: &[u8] = b"@ABCDEFGHJKLMPSTXdfmrsu";
+/// The private modes that pass: application cursor keys, line wrap, visible cursor.
+const MODES: [&[u8]; 3] = [b"?1", b"?7", b"?25"];
+
+/// See the module. A sequence or a character may be split between two calls; it comes out whole.
+#[derive(Debug, Default)]
+pub struct Filter {
+    place: Place,
+    /// The parameters of a sequence, or the first bytes of a character.
+    held: Vec<u8>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Place {
+    #[default]
+    Text,
+    Escape,
+    /// After `ESC (` and its like.
+    Charset,
+    /// After `ESC [`.
+    Sequence,
+    /// In a title or another control string. Any control character ends it, so that noise hides one line at most.
+    String,
+}
+
+impl Filter {
+    /// What is left of these bytes.
+    pub fn pass(&mut self, bytes: &[u8]) -> String {
+        let mut out = String::new();
+        for &byte in bytes {
+            let next = self.take(byte, &mut out);
+            if next != self.place || byte.is_ascii_control() {
+                self.held.clear();
+            }
+            self.place = next;
+        }
+        out
+    }
+
+    fn take(&mut self, byte: u8, out: &mut String) -> Place {
+        match (self.place, byte) {
+            (_, 0x1B) => return Place::Escape,
+            (_, b'\n' | b'\r' | b'\t' | 0x08) => out.push(byte.into()),
+            (_, ..b' ') => {}
+            (Place::Text, _) => self.character(byte, out),
+            (Place::Escape, b'[') => return Place::Sequence,
+            (Place::Escape, b']' | b'P' | b'X' | b'^' | b'_' | b'k') | (Place::String, _) => {
+                return Place::String;
+            }
+            (Place::Escape, b'7' | b'8' | b'D' | b'E' | b'M') => out.extend(['\x1b', byte.into()]),
+            (Place::Escape | Place::Charset, b' '..=b'/') => return Place::Charset,
+            (Place::Sequence, b' '..=b'?') if self.held.len() < SEQUENCE_MAX => {
+                self.held.push(byte);
+                return Place::Sequence;
+            }
+            (Place::Sequence, _) if self.draws(byte) => {
+                out.push_str("\x1b[");
+                out.extend(self.held.drain(..).chain([byte]).map(char::from));
+            }
+            (Place::Escape | Place::Charset | Place::Sequence, _) => {}
+        }
+        Place::Text
+    }
+
+    fn draws(&self, last: u8) -> bool {
+        let held = self.held.as_slice();
+        // Some terminals take minutes to insert a billion lines.
+        let is_small = |number: &[u8]| number.len() <= 3 && number.iter().all(u8::is_ascii_digit);
+        match last {
+            b'h' | b'l' => MODES.contains(&held),
+            // It would erase what the user had in the terminal before.
+            b'J' if held.contains(&b'3') => false,
+            // With several numbers, xterm starts to track the mouse.
+            b'T' => is_small(held),
+            _ => DRAWING.contains(&last) && held.split(|byte| *byte == b';').all(is_small),
+        }
+    }
+
+    fn character(&mut self, byte: u8, out: &mut String) {
+        self.held.push(byte);
+        match str::from_utf8(&self.held) {
+            Ok(text) => out.extend(text.chars().filter(|one| is_harmless(*one))),
+            Err(error) if error.error_len().is_none() => return,
+            Err(_) => {
+                out.push(char::REPLACEMENT_CHARACTER);
+                if self.held.len() > 1 {
+                    self.held.clear();
+                    return self.character(byte, out);
+                }
+            }
+        }
+        self.held.clear();
+    }
+}
+
+/// Neither a control character, nor one that reverses the text after it.
+fn is_harmless(character: char) -> bool {
+    !character.is_control()
+        && !matches!(character, '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    #[test]
+    fn only_what_draws_passes() {
+        let drawing = "\x1b[2J\x1b[1;31mgrün\x1b[m\x1b[?25l\x1b7\x08\r\n";
+        assert_eq!(Filter::default().pass(drawing.as_bytes()), drawing);
+        let rest = "a\x1b]52;c;eA==\x07b\x1b[6n\x1b[21t\x05\x1bP$qm\x1b\\c\u{9b}\x1b[?1000h\x1b[3J\x1b(0\x1b[99999L\u{202e}d\x1b]0;\ne";
+        assert_eq!(Filter::default().pass(rest.as_bytes()), "abcd\ne");
+        assert_eq!(Filter::default().pass(b"\xc4a\x9b"), "\u{fffd}a\u{fffd}");
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #[test]
+        fn no_bytes_leave_other_controls_however_they_are_split(
+            words in prop::collection::vec(prop_oneof![
+                any::<u8>().prop_map(|byte| vec![byte]),
+                "\x1b[\\[\\]P]?[0-9;?]{0,4}[a-z]?".prop_map(String::into_bytes),
+            ], 0..60),
+            size in 1..9_usize,
+        ) {
+            let (bytes, mut filter) = (words.concat(), Filter::default());
+            let out: String = bytes.chunks(size).map(|part| filter.pass(part)).collect();
+            prop_assert_eq!(&out, &Filter::default().pass(&bytes));
+            let allowed = r"[\r\n\t\x08]|\x1b([78DEM]|\[[0-9;]*[@A-HJ-MPSTXdfmrsu]|\[\?(1|7|25)[hl])";
+            let rest = regex_lite::Regex::new(allowed).unwrap().replace_all(&out, "");
+            prop_assert!(!rest.contains(char::is_control), "{out:?}");
+        }
+    }
+}

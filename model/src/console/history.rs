@@ -1,0 +1,162 @@
+//! What a machine has printed lately. Readers keep their own position in it, so a slow one delays nobody.
+
+use super::filter::Filter;
+use crate::ids::WallMs;
+use std::collections::VecDeque;
+
+/// A crash in the evening can still be read in the morning.
+const AGE_MAX_MS: u64 = 24 * 3_600_000;
+/// How exact the times of lines are. The marks of a day then take 23 KiB.
+const MARK_EVERY_MS: u64 = 60_000;
+/// What a new reader gets first: enough to fill a screen of the firmware, which colours each field.
+const TAIL_BYTES: u64 = 16 << 10;
+/// Lines that a search returns, the newest ones. A boot of Linux has some 2,000.
+const FOUND_MAX: usize = 5000;
+
+/// See the module. Positions count the bytes since it was created.
+#[derive(Debug)]
+pub struct History {
+    filter: Filter,
+    text: String,
+    bytes_max: usize,
+    /// The position of the first byte of `text`.
+    start: u64,
+    /// When the text from each of these positions on was printed.
+    marks: VecDeque<(u64, WallMs)>,
+}
+
+impl History {
+    /// An empty one.
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        Self {
+            filter: Filter::default(),
+            text: String::new(),
+            bytes_max,
+            start: 0,
+            marks: VecDeque::new(),
+        }
+    }
+
+    /// The position of what is printed next.
+    #[must_use]
+    pub const fn end(&self) -> u64 {
+        self.start + self.text.len() as u64
+    }
+
+    /// Takes what the machine has printed.
+    pub fn print(&mut self, now: WallMs, bytes: &[u8]) {
+        self.expire(now);
+        if self
+            .marks
+            .back()
+            .is_none_or(|(_, at)| now.0 / MARK_EVERY_MS > at.0 / MARK_EVERY_MS)
+        {
+            self.marks.push_back((self.end(), now));
+        }
+        let new = self.filter.pass(bytes);
+        if self.text.len() + new.len() > self.bytes_max {
+            // An eighth at once, so that the text is seldom moved.
+            self.forget_before(self.start + (self.bytes_max / 8).max(new.len()) as u64);
+        }
+        self.text.push_str(&new);
+        self.text.shrink_to(self.bytes_max);
+    }
+
+    /// Forgets what is too old.
+    pub fn expire(&mut self, now: WallMs) {
+        while self
+            .marks
+            .pop_front_if(|(_, at)| now.0.saturating_sub(at.0) > AGE_MAX_MS)
+            .is_some()
+        {
+            self.forget_before(self.marks.front().map_or(self.end(), |mark| mark.0));
+        }
+    }
+
+    fn index(&self, position: u64) -> usize {
+        let index = usize::try_from(position.saturating_sub(self.start));
+        self.text.ceil_char_boundary(index.unwrap_or(usize::MAX))
+    }
+
+    fn forget_before(&mut self, position: u64) {
+        let index = self.index(position);
+        self.text.drain(..index);
+        self.start += index as u64;
+    }
+
+    /// What is kept from this position on; without one, the last screens.
+    #[must_use]
+    pub fn since(&self, position: Option<u64>) -> &str {
+        &self.text[self.index(position.unwrap_or(self.end().saturating_sub(TAIL_BYTES)))..]
+    }
+
+    /// The lines that contain `words` in upper or lower case, as plain text, with the minute in which each ended.
+    #[must_use]
+    pub fn search(&self, words: &str) -> Vec<(WallMs, String)> {
+        let (words, mut end) = (words.to_lowercase(), self.end());
+        let lines = self.text.split_inclusive('\n').rev().filter_map(|line| {
+            let after = self.marks.partition_point(|mark| mark.0 < end);
+            end -= line.len() as u64;
+            let (at, line) = (self.marks.get(after.checked_sub(1)?)?.1, plain(line));
+            let minute = WallMs(at.0 - at.0 % MARK_EVERY_MS);
+            (!line.is_empty() && line.to_lowercase().contains(&words)).then_some((minute, line))
+        });
+        let mut found: Vec<_> = lines.take(FOUND_MAX).collect();
+        found.reverse();
+        found
+    }
+}
+
+/// A filtered line without its sequences. Where the cursor jumps, a space keeps the words apart.
+fn plain(line: &str) -> String {
+    let (mut out, mut rest) = (String::new(), line.chars());
+    while let Some(character) = rest.next() {
+        match character {
+            '\x1b' => {
+                if rest.next() == Some('[')
+                    && matches!(rest.find(|last| *last >= '@'), Some('A'..='H' | 'd' | 'f'))
+                {
+                    out.push(' ');
+                }
+            }
+            '\x08' => drop(out.pop()),
+            '\r' | '\n' | '\t' => out.push(' '),
+            _ => out.push(character),
+        }
+    }
+    out.trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_found_without_colours_until_they_are_too_old() {
+        let mut history = History::new(1000);
+        history.print(WallMs(5), b"Kernel \x1b[31mpanix\x08c\x1b[m\r\nother\r\n");
+        history.print(WallMs(61_000), b"no kernel\x1b[2;1Hpanic");
+        let both = [
+            (WallMs(0), "Kernel panic".to_owned()),
+            (WallMs(60_000), "no kernel panic".to_owned()),
+        ];
+        assert_eq!(history.search("KERNEL PANIC"), both);
+        history.expire(WallMs(AGE_MAX_MS + 6));
+        assert_eq!(history.search(""), both[1..]);
+    }
+
+    #[test]
+    fn a_flood_keeps_its_end_and_any_position_can_be_read() {
+        let mut history = History::new(100);
+        for number in 0..500 {
+            let (before, line) = (history.end(), format!("€€€{number}\n"));
+            history.print(WallMs(0), line.as_bytes());
+            assert_eq!(history.since(Some(before)), line);
+            assert_eq!(history.since(Some(before + 1)), &line[3..]);
+            assert!(history.text.capacity() <= 100);
+        }
+        assert!(history.since(Some(0)).contains("495\n"));
+        assert_eq!(history.since(Some(u64::MAX)), "");
+    }
+}

@@ -1,0 +1,63 @@
+//! Serial consoles: which nodes have one, who may see what was printed, and what is kept of it. None of the text is replicated.
+
+mod filter;
+mod history;
+mod screen;
+
+pub use filter::Filter;
+pub use history::History;
+pub use screen::Screen;
+
+use crate::node::provision::ProvisionState;
+use crate::node::record::NodeRecord;
+use uuid::Uuid;
+
+/// The `console_interface` for serial over LAN. It has Ironic's name, although baton runs neither program.
+pub const SERIAL: &str = "ipmitool-socat";
+
+/// Whether the node has a serial console that is enabled.
+#[must_use]
+pub fn is_enabled(node: &NodeRecord) -> bool {
+    node.console_enabled && &*node.interfaces.console == SERIAL
+}
+
+/// Who has a machine. When it changes, the history and all connections of its console end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tenancy {
+    projects: [Option<Box<str>>; 2],
+    instance: Option<Uuid>,
+    /// Without Nova and Keystone, only the provision state tells one tenant from the next.
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Free,
+    Deployed,
+    /// The tenant has left, and the instance may still print.
+    Leaving,
+}
+
+impl Tenancy {
+    /// That of a node.
+    #[must_use]
+    pub fn of(node: &NodeRecord) -> Self {
+        use ProvisionState as S;
+        let stage = match node.provision_state {
+            S::Enroll | S::Verifying | S::Manageable | S::Available => Stage::Free,
+            S::Inspecting | S::InspectWait | S::InspectFailed => Stage::Free,
+            S::Cleaning | S::CleanWait | S::CleanHold | S::CleanFailed => Stage::Free,
+            S::Deploying | S::WaitCallBack | S::DeployHold | S::DeployFailed => Stage::Deployed,
+            S::Adopting | S::AdoptFailed | S::Active => Stage::Deployed,
+            S::Rescuing | S::RescueWait | S::RescueFailed | S::Rescue => Stage::Deployed,
+            S::Unrescuing | S::UnrescueFailed => Stage::Deployed,
+            S::Servicing | S::ServiceWait | S::ServiceHold | S::ServiceFailed => Stage::Deployed,
+            S::Deleting | S::Error => Stage::Leaving,
+        };
+        Self {
+            projects: [node.owner.clone(), node.lessee.clone()],
+            instance: node.instance_uuid,
+            stage,
+        }
+    }
+}
