@@ -184,16 +184,16 @@ impl Entry<'_> {
                 revision: record.revision,
             });
         }
-        let is_flag = |edit: &NodeEdit| {
-            matches!(
-                edit,
-                NodeEdit::Maintenance { .. } | NodeEdit::Pin(_) | NodeEdit::TokenGiven
-            )
+        let level = self.state.level();
+        let is_flag = |edit: &NodeEdit| match edit {
+            NodeEdit::Maintenance { .. } | NodeEdit::Pin(_) | NodeEdit::TokenGiven => true,
+            // A console is needed most while a boot hangs.
+            NodeEdit::ConsoleEnabled(_) => level >= 2,
+            _ => false,
         };
         if !edit.edits.iter().all(is_flag) {
             check_editable(&record).map_err(Refusal::Rule)?;
         }
-        let level = self.state.level();
         let locked = record.intent.as_ref().map(|intent| intent.holder);
         if let Some(holder) = locked.filter(|_| edit.needs_lock(&record, level)) {
             return Err(Refusal::Locked {

@@ -6,7 +6,7 @@ use crate::rack::{Conductor, Place, Rack};
 use crate::support::{BATON, DEADLINE, Dev, Running, eventually, exchange, get, on_path};
 use serde_json::{Value, json};
 use std::fs;
-use std::io::{Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -83,7 +83,7 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
     let config = dir.path().join("baton.toml");
     fs::write(&config,
         format!(
-            "[DEFAULT]\nhost = \"one\"\n[conductor]\nclean_callback_timeout = 16\n\
+            "[DEFAULT]\nhost = \"one\"\nenabled_console_interfaces = [\"ipmitool-socat\"]\n[conductor]\nclean_callback_timeout = 16\n\
              [cluster]\nconductor_id = 1\ndata_dir = \"{path}/data\"\nlisten = \"127.0.0.1:{}\"\n\
              peers = [\"1@127.0.0.1:{}\"]\n[api]\nport = {port}\n[admin]\nlisten = \"127.0.0.1:{}\"\n\
              [deploy]\nlisten = \"127.0.0.1:{}\"\nhttp_url = \"http://127.0.0.1:{}\"\n",
@@ -108,6 +108,27 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
     for (verb, state) in [("manage", "manageable"), ("provide", "clean failed")] {
         let verb = json!({ "target": verb }).to_string();
         exchange(port, "PUT", "/v1/nodes/stuck/states/provision", &verb).expect("accepted");
+        if state == "clean failed" {
+            let has = |port, path, words| {
+                eventually(words, || {
+                    get(port, path).filter(|told| told.to_string().contains(words))
+                })
+            };
+            has(port + 1, "/admin/v1/nodes/stuck", "the machine prints");
+            // A user joins the session of the boot.
+            exchange(
+                port,
+                "PUT",
+                "/v1/nodes/stuck/states/console",
+                r#"{"enabled": true}"#,
+            )
+            .expect("accepted");
+            has(
+                port,
+                "/v1/nodes/stuck/states/console/output",
+                "Kernel panic",
+            );
+        }
         let node = eventually(state, || {
             get(port, "/v1/nodes/stuck").filter(|node| node["provision_state"] == state)
         });
@@ -175,6 +196,19 @@ fn receives(stream: &mut TcpStream, text: &str) {
     let mut got = vec![0; text.len()];
     stream.read_exact(&mut got).expect("it comes");
     assert_eq!(String::from_utf8_lossy(&got), text);
+}
+
+/// Types more than one packet, and waits for the end of the echo. `ipmi_sim` drops the first packet of a session if the former
+/// session ended with the same packet number.
+fn echoes(stream: &mut TcpStream) {
+    stream
+        .write_all(format!("{:>40}", "private!").as_bytes())
+        .expect("sent");
+    let mut echo = Vec::new();
+    BufReader::new(stream)
+        .read_until(b'!', &mut echo)
+        .expect("it comes");
+    assert_eq!(echo.trim_ascii(), b"private!");
 }
 
 /// A BMC whose machine echoes what is typed.
@@ -254,9 +288,7 @@ fn users_of_all_conductors_share_a_console_that_survives_its_conductor() {
     rack.at_mut(owner).kill();
     let other = rack.at(owner % 3 + 1);
     shows(other, "");
-    let mut nova = proxy(other);
-    nova.write_all(b"back").expect("sent");
-    receives(&mut nova, "back");
+    echoes(&mut proxy(other));
 }
 
 #[test]
@@ -288,8 +320,7 @@ fn the_next_tenant_gets_no_history_and_the_former_one_no_console() {
     };
     for change in [&redeploy as &dyn Fn(), &lease] {
         let (seen, mut nova) = (shows(at, ""), proxy(at));
-        nova.write_all(b"private").expect("sent");
-        receives(&mut nova, "private");
+        echoes(&mut nova);
         change();
         assert_eq!(nova.read(&mut [0]).ok(), Some(0));
         assert_eq!(shows(at, "")["text"], "");

@@ -233,7 +233,7 @@ async fn reading_a_console_and_typing_on_it_are_two_rights() {
         ("member,reader@p1", 400, 403),
         ("reader", 403, 403),
         ("member,reader@p2", 403, 403),
-        ("member,reader@p3", 404, 404),
+        ("member,reader@p3", 404, 403),
     ] {
         for end in ["output", "history"] {
             ask(&world, who, Method::GET, &path(end), Value::Null)

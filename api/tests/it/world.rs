@@ -263,6 +263,7 @@ impl NodeGateway for Owner {
                 NodeRequest::SyncNow | NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) => {
                     Ok(NodeAnswer::Accepted)
                 }
+                NodeRequest::Connect(_) => Ok(NodeAnswer::Done),
                 NodeRequest::Console(_) => Err(NodeError::NotOwner(None)),
                 NodeRequest::Inspect => Ok(NodeAnswer::Live(NodeLive {
                     confirmed_at: Some(WallMs(1_700_000_000_000)),

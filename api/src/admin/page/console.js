@@ -25,11 +25,13 @@ const sent = ({ key, ctrlKey, altKey, metaKey, shiftKey }, arrow) => {
   return [...key].length === 1 ? key : NAMED[key];
 };
 
+const failed = (error) => trouble(error.message);
+const minute = (at) => new Date(at).toLocaleTimeString([], { timeStyle: 'short' });
+
 export const serialConsole = (node) => {
   const path = `${node}/states/console`;
   let [screen, cursor, keys] = [terminal(), null, []];
   let [enabled, closed, reading, typing] = [false, false, false, false];
-  const failed = (error) => trouble(error.message);
 
   /** One request at a time keeps the keys in order. After a failure, the rest of a command is not sent without its beginning. */
   const type = async (event, text) => {
@@ -58,9 +60,10 @@ export const serialConsole = (node) => {
   document.addEventListener('paste', paste);
 
   const say = (text) => { if (status.textContent !== text) status.textContent = text; };
+  const isWatched = () => enabled && !closed && !document.hidden;
   const read = async () => {
     reading = true;
-    while (enabled && !closed && !document.hidden) {
+    while (isWatched()) {
       let pause = GATHER_MS;
       try {
         const output = await ask(`${path}/output${cursor ? `?cursor=${cursor}` : ''}`);
@@ -83,7 +86,6 @@ export const serialConsole = (node) => {
 
   const search = (event) => {
     event.preventDefault();
-    const minute = (at) => new Date(at).toLocaleTimeString([], { timeStyle: 'short' });
     ask(`${path}/history?${new URLSearchParams({ search: event.target.words.value })}`).then(({ lines }) => found.replaceChildren(
       table([['When'], ['Line', 'mono wrap']], lines.map(({ at, text }) => [minute(at), text]), 'No kept line contains this.')), failed);
   };

@@ -30,7 +30,7 @@ const look = ({ ink = 7, paper = 0, bold, reverse }) => `i${reverse ? paper : in
 export const terminal = () => {
   let [x, y, top, bottom, pen, saved] = [0, 0, 0, ROWS - 1, {}, [0, 0]];
   const modes = { '?1': false, '?7': true, '?25': true };
-  const blanks = (n = COLUMNS) => Array(n).fill([' ', look({ paper: pen.paper })]);
+  const blanks = (n = COLUMNS) => Array.from({ length: Math.min(n, COLUMNS) }, () => [' ', look({ paper: pen.paper })]);
   const rows = Array.from({ length: ROWS }, () => blanks());
 
   const go = (column, row) => { [x, y] = [within(column, COLUMNS - 1), within(row, ROWS - 1)]; };
