@@ -76,9 +76,10 @@ impl Machines for HeldWrites {
                 while file.exists() {
                     tokio::time::sleep(LOOK_EVERY).await;
                 }
-                let result = inner.call(&target, &call, budget).await.map(drop);
-                note(&file, ".ended", &format!("{what}: {result:?}"));
-                result.map(|()| Answer::Done)
+                let result = inner.call(&target, &call, budget).await;
+                let ended = result.as_ref().map(drop);
+                note(&file, ".ended", &format!("{what}: {ended:?}"));
+                result
             });
             held.await.unwrap_or_else(|error| {
                 Err(BmcError::Unreachable {

@@ -294,6 +294,11 @@ impl Inner {
                 step,
                 version,
             } => self.step(node, flow, number, step, version).await,
+            AgentCall::PrepareFirmware(source) => self
+                .files
+                .prepare_firmware(&source)
+                .await
+                .map(Answer::FirmwareFile),
             AgentCall::FinishDisk => self.finish_disk(node).await,
             AgentCall::Connect(network) => {
                 self.connect(node, network).await?;

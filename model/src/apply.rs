@@ -532,6 +532,7 @@ impl Entry<'_> {
                     write.accepted = true;
                 }
             }
+            NodeChange::UsesJobs => {}
             NodeChange::Fenced => record.unfenced = None,
             NodeChange::Asked { id, alone } => {
                 if alone {

@@ -9,6 +9,7 @@ use crate::ids::{
     ConductorId, Epoch, IntentId, LogIndex, NodeId, RequestId, Revision, StartCount, WallMs,
 };
 use crate::json::Json;
+use crate::level::Since;
 #[cfg(feature = "next-version")]
 use crate::level::{NEXT, Since};
 use crate::machine::{BootMode, FoundPort};
@@ -331,6 +332,9 @@ pub enum NodeChange {
     Summary(Box<str>),
     /// Clear what belongs to the ramdisk that the machine has booted.
     ForgetRamdisk,
+    /// Changes nothing. It has steps with jobs of the BMC refused while a conductor could not take them over.
+    #[serde(serialize_with = "Since::<2>::unit_variant")]
+    UsesJobs,
 }
 
 /// Work of which only so much may go on at once in the whole cluster (Ironic's `ConcurrentActionLimit`).

@@ -13,6 +13,7 @@ mod command;
 mod error;
 mod indicator;
 mod inventory;
+mod job;
 mod power;
 mod sensor;
 
@@ -23,6 +24,10 @@ pub use call::{BmcSession, Call};
 pub use command::BmcCommand;
 pub use error::{BmcError, ErrorClass};
 pub use indicator::{Component, Indicator, IndicatorState};
+pub use job::{
+    Controller, Drive, FirmwareFile, FirmwareSource, Job, NewVolume, Receipt, Task, TaskState,
+    Volume,
+};
 pub use power::{PowerAction, PowerReading};
 pub use sensor::{
     Health, Measure, Peaks, Sensor, SensorDigest, SensorKind, SensorPart, SensorReport,

@@ -15,6 +15,7 @@ mod doctor;
 mod failover;
 mod faults;
 mod fencing;
+mod firmware;
 mod health;
 mod identity;
 mod keystone;

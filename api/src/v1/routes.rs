@@ -285,7 +285,7 @@ pub(crate) fn routes() -> Routes {
         .add(PUT, "/nodes/{node}/states/provision", "baremetal:node:set_provision_state", None,
             Partly("deployment needs `deploy_interface` direct and images of whole disks"), nodes::provision::set)
         .add(PUT, "/nodes/{node}/states/raid", "baremetal:node:set_raid_state", gate(12, Below::NotAcceptable),
-            Partly("for the clean step `raid.create_configuration` of the deploy agent"), nodes::raid::set)
+            Partly("the step that creates the volumes checks the optional keys"), nodes::raid::set)
         .add(GET, "/nodes/{node}/states/console", "baremetal:node:get_console", None,
             Partly("serial over IPMI; no graphical consoles"), nodes::console::show)
         .add(PUT, "/nodes/{node}/states/console", "baremetal:node:set_console_state", None,
@@ -320,9 +320,9 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/nodes/{node}/bios/{setting}", "baremetal:node:bios:get", hidden(40), 
             BIOS, nodes::firmware::bios_setting)
         .add(GET, "/nodes/{node}/firmware", "baremetal:node:firmware:get", hidden(86), 
-            Partly("Redfish only: versions of BIOS and BMC; baton does not update firmware"), nodes::firmware::components)
+            Partly("Redfish only: versions of BIOS and BMC, without `last_version_flashed`"), nodes::firmware::components)
         .add(GET, "/nodes/{node}/children", "baremetal:node:get", hidden(83), Full, nodes::children::list)
-        .add(GET, "/nodes/{node}/vmedia", "baremetal:node:vmedia:get", hidden(93), Refused, nodes::vmedia::list)
+        .add(GET, "/nodes/{node}/vmedia", "baremetal:node:vmedia:get", hidden(93), Full, nodes::vmedia::list)
         .add(POST, "/nodes/{node}/vmedia", "baremetal:node:vmedia:attach", hidden(89),
             Partly("CDs, which the BMC fetches itself"), nodes::vmedia::insert)
         .add(DELETE, "/nodes/{node}/vmedia", "baremetal:node:vmedia:detach", hidden(89),

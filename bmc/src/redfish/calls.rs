@@ -70,13 +70,16 @@ impl Conversation<'_> {
             }
             Call::ReadIndicators => self.read_indicators().await.map(Answer::Indicators),
             Call::ReadSubscriptions => self.read_subscriptions().await.map(Answer::Subscriptions),
+            Call::ReadTask(path) => self.read_task(path).await.map(Answer::Task),
+            Call::ReadStorage => self.read_storage().await.map(Answer::Storage),
+            Call::ReadMedia => self.read_media().await.map(Answer::Media),
             Call::ReadResource(path) => self.read_resource(path).await.map(Answer::Resource),
             Call::ReadSensors(source) => self.read_sensors(source).await.map(Answer::SensorPart),
             Call::Send {
                 session: BmcSession::Ipmi(_),
                 ..
             } => Err(self.session_is_over()),
-            Call::Send { command, .. } => self.command(command).await.map(|()| Answer::Done),
+            Call::Send { command, .. } => self.command(command).await,
             Call::EndSession(BmcSession::Redfish(path)) => {
                 self.close_session(path).await.map(|_| Answer::Done)
             }
@@ -87,8 +90,13 @@ impl Conversation<'_> {
         }
     }
 
-    async fn command(&mut self, command: &BmcCommand) -> Result<(), BmcError> {
-        match command {
+    async fn command(&mut self, command: &BmcCommand) -> Result<Answer, BmcError> {
+        let done = match command {
+            BmcCommand::Job(numbered) => {
+                return Box::pin(self.start_job(&numbered.1))
+                    .await
+                    .map(Answer::Receipt);
+            }
             BmcCommand::Power(action) => self.act(*action).await,
             BmcCommand::SetBootDevice(order) => self.boot_from(*order).await,
             BmcCommand::SetBootMode(mode) => self.set_boot_mode(*mode).await,
@@ -103,6 +111,7 @@ impl Conversation<'_> {
             BmcCommand::SendRaw(_) | BmcCommand::ResetBmc { .. } => {
                 Err(self.unsupported("baton does it over IPMI only"))
             }
-        }
+        };
+        done.map(|()| Answer::Done)
     }
 }

@@ -13,6 +13,14 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
 use serde_json::Value;
 
+/// The one request that starts a job.
+pub(super) struct Order {
+    pub(super) target: Uri,
+    /// What is posted; without it the target is deleted.
+    pub(super) body: Option<Value>,
+    pub(super) at_restart: bool,
+}
+
 /// A strong version made of a weak one (RFC 9110 §8.8.1).
 fn strengthened(version: &HeaderValue) -> Option<HeaderValue> {
     let strong = version.to_str().ok()?.strip_prefix("W/")?;

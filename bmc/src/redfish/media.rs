@@ -9,6 +9,7 @@ use super::conversation::Conversation;
 use super::drive::{self, Action};
 use super::exchange::HttpAnswer;
 use super::pool::Insertion;
+use baton_model::json::Json;
 use baton_model::machine::BmcError;
 use bytes::Bytes;
 use hyper::{Method, StatusCode, Uri};
@@ -64,6 +65,16 @@ impl Conversation<'_> {
             }
         }
         Ok(media)
+    }
+
+    /// The virtual drives, with the fields that Ironic shows.
+    pub(super) async fn read_media(&mut self) -> Result<Vec<Json>, BmcError> {
+        let show = |found: &Value| {
+            let types = found["MediaTypes"].as_array().cloned().unwrap_or_default();
+            let shown = json!({"media_types": types, "inserted": drive::is_full(found), "image": found["Image"].as_str()});
+            shown.as_object().map(Json::from_map)
+        };
+        Ok(self.media().await?.iter().filter_map(show).collect())
     }
 
     // --- Out -----------------------------------------------------------------------------------------------------------

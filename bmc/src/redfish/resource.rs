@@ -40,9 +40,14 @@ impl Conversation<'_> {
         }
     }
 
+    /// A path that the BMC has named before.
+    pub(super) fn named(&self, path: &str) -> Result<Uri, BmcError> {
+        answer::link(path).ok_or_else(|| self.unsupported("this is no path"))
+    }
+
     /// A resource for whoever wants to know all that the BMC says; empty if it is not there.
     pub(super) async fn read_resource(&mut self, path: &str) -> Result<Json, BmcError> {
-        let path = answer::link(path).ok_or_else(|| self.unsupported("this is no path"))?;
+        let path = self.named(path)?;
         let found = self.resource(&path).await?;
         let found = found.as_ref().and_then(Value::as_object);
         Ok(found.map_or(Json::EMPTY, Json::from_map))

@@ -274,7 +274,7 @@ fn keep(
         }
         if bytes == 0 || bytes > FILE_BYTES_MAX {
             return Err(io::Error::other(
-                "a kernel or ramdisk has between 1 byte and 2 GiB",
+                "a kernel, ramdisk or firmware file has between 1 byte and 2 GiB",
             ));
         }
         draft.keep(Label {

@@ -9,6 +9,8 @@ use crate::serve::{Attempt, Attempts};
 use baton_config::sections::CollectLogs;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
+use baton_model::machine::{FirmwareFile, FirmwareSource};
+use baton_model::node::jobs;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::{BootWay, Ramdisk};
 use baton_model::node::record::NodeRecord;
@@ -172,6 +174,11 @@ fn network_data(node: &NodeRecord) -> Json {
 }
 
 impl Attempts for Records {
+    fn firmware(&self, node: NodeId, key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
+        let node = self.state.read().node(node).cloned()?;
+        jobs::offered(&node, key)
+    }
+
     fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
         let node = self.node_of(macs);
         Box::pin(async move {

@@ -8,6 +8,7 @@
 //! This is a handler, not a listener: it takes requests that somebody else has accepted.
 
 mod body;
+mod firmware;
 mod range;
 
 pub use body::Served;
@@ -19,6 +20,7 @@ use crate::iso::Extents;
 use crate::store::{Coding, Stored};
 use crate::web::Web;
 use baton_model::ids::NodeId;
+use baton_model::machine::{FirmwareFile, FirmwareSource};
 use baton_model::port::BoxFuture;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
@@ -67,6 +69,10 @@ pub trait Attempts: Send + Sync {
     fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>>;
     /// The script of that node, if its instance boots from a volume; or why there is none now.
     fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
+    /// The firmware that the BMC of a node may fetch with this key.
+    fn firmware(&self, _: NodeId, _key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
+        None
+    }
 }
 
 /// What is fetched.
@@ -84,6 +90,8 @@ pub enum Item {
     Image,
     /// The config drive.
     ConfigDrive,
+    /// Firmware, by the BMC.
+    Firmware,
 }
 
 impl Item {
@@ -97,6 +105,7 @@ impl Item {
             Self::Ramdisk => "ramdisk",
             Self::Image => "image",
             Self::ConfigDrive => "config drive",
+            Self::Firmware => "firmware",
         }
     }
 }
@@ -180,6 +189,7 @@ impl Files {
             Item::Script => "/boot.ipxe".to_owned(),
             // Some BMCs accept only addresses that end in `.iso`.
             Item::Medium => format!("/{node}/{key}/boot.iso"),
+            Item::Firmware => format!("/{node}/{key}/firmware"),
             Item::Kernel => format!("/{node}/{key}/kernel"),
             Item::Ramdisk => format!("/{node}/{key}/ramdisk"),
             Item::ConfigDrive => format!("/{node}/{key}/config-drive"),
@@ -227,6 +237,11 @@ impl Files {
             return Err(gone());
         };
         let node = NodeId(node.parse().map_err(|_| gone())?);
+        if let ["firmware", ..] = name {
+            let (source, file) = self.attempts.firmware(node, key).ok_or_else(gone)?;
+            let file = stored(Item::Firmware, self.firmware(&source, &file).await?, false);
+            return Ok(self.send(node, peer, request, file));
+        }
         let attempt = self.attempts.find(node, key).await.ok_or_else(gone)?;
         let accepts_gzip = accepts_gzip(request.headers());
         let file = match name {

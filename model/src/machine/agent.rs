@@ -1,5 +1,6 @@
 //! The deploy agent: a program in a ramdisk that works inside the machine, and what it can be told.
 
+use super::job::FirmwareSource;
 use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,9 @@ pub enum AgentCall {
     /// Tell in which physical networks this VIF can be used, if it is for this tenant. It changes nothing.
     #[serde(serialize_with = "Since::<2>::variant")]
     FindVif(Box<(Box<str>, Tenant)>),
+    /// Fetch and check firmware, so that the BMC can get it from this conductor.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    PrepareFirmware(FirmwareSource),
 }
 
 /// To whose networks a machine is connected.
@@ -87,6 +91,7 @@ impl AgentCall {
             Self::FinishDisk => "make the disk bootable",
             Self::Connect(_) => "connect to networks",
             Self::FindVif(_) => "look up a VIF",
+            Self::PrepareFirmware(_) => "fetch and check firmware",
         }
     }
 }

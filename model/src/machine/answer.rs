@@ -4,6 +4,7 @@ use super::agent::AgentSteps;
 use super::boot::{BootMode, BootState};
 use super::call::BmcSession;
 use super::indicator::Indicator;
+use super::job::{Controller, FirmwareFile, Receipt, Task};
 use super::power::PowerReading;
 use super::sensor::{Health, SensorPart, SensorReport};
 use crate::json::Json;
@@ -48,6 +49,21 @@ pub enum Answer {
     /// To `ReadSensors`, from the conductor of the node: what all sources have told.
     #[serde(serialize_with = "Since::<2>::variant")]
     Sensors(Box<SensorReport>),
+    /// To `Send`, with a job.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Receipt(Receipt),
+    /// To `ReadTask`.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Task(Task),
+    /// To `ReadStorage`.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Storage(Vec<Controller>),
+    /// To `Agent`, with `PrepareFirmware`.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    FirmwareFile(FirmwareFile),
+    /// To `ReadMedia`: each drive as the API shows it.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Media(Vec<Json>),
 }
 
 /// What a read of the power state tells.

@@ -41,6 +41,15 @@ pub enum Call {
     /// Reads the sensors of one source.
     #[serde(serialize_with = "Since::<2>::variant")]
     ReadSensors(SensorSource),
+    /// Reads the task of a job at this path.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    ReadTask(Box<str>),
+    /// Reads the RAID controllers.
+    #[serde(serialize_with = "Since::<2>::unit_variant")]
+    ReadStorage,
+    /// Reads what is in the virtual drives.
+    #[serde(serialize_with = "Since::<2>::unit_variant")]
+    ReadMedia,
 }
 
 impl Call {
@@ -57,6 +66,9 @@ impl Call {
             Self::ReadSubscriptions => "get subscriptions",
             Self::ReadResource(_) => "get resource",
             Self::ReadSensors(_) => "get sensors",
+            Self::ReadTask(_) => "get task",
+            Self::ReadStorage => "get RAID volumes",
+            Self::ReadMedia => "get virtual media",
             Self::Send { command, .. } => command.operation(),
             Self::EndSession(_) => "end session",
             Self::Agent(call) => call.operation(),
@@ -87,6 +99,9 @@ impl Call {
             | Self::ReadInventory
             | Self::ReadIndicators
             | Self::ReadSubscriptions
+            | Self::ReadTask(_)
+            | Self::ReadStorage
+            | Self::ReadMedia
             | Self::ReadResource(_)
             | Self::ReadSensors(_)
             | Self::Send { .. }
@@ -100,7 +115,7 @@ impl Call {
     #[must_use]
     pub const fn is_laborious(&self) -> bool {
         match self {
-            Self::ReadFirmware | Self::ReadInventory => true,
+            Self::ReadFirmware | Self::ReadInventory | Self::ReadStorage => true,
             Self::Send { command, .. } => command.is_laborious(),
             _ => false,
         }

@@ -2,8 +2,10 @@
 
 use super::boot::{BootMode, BootOrder};
 use super::indicator::Indicator;
+use super::job::Job;
 use super::power::{PowerAction, PowerReading};
 use crate::json::Json;
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -40,6 +42,9 @@ pub enum BmcCommand {
     Unsubscribe(Box<str>),
     /// Put the image at this address into the virtual CD drive, in place of what is in it.
     InsertMedia(Box<str>),
+    /// Start a job. The number tells it from the other jobs of its node.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    Job(Box<(u64, Job)>),
 }
 
 impl BmcCommand {
@@ -63,6 +68,7 @@ impl BmcCommand {
             | Self::InsertMedia(_) => true,
             Self::SendRaw(_)
             | Self::ResetBmc { .. }
+            | Self::Job(_)
             | Self::Subscribe(_)
             | Self::Unsubscribe(_) => false,
         }
@@ -73,7 +79,11 @@ impl BmcCommand {
     pub const fn is_laborious(&self) -> bool {
         matches!(
             self,
-            Self::ApplyBios(_) | Self::ResetBios | Self::EjectMedia(_) | Self::InsertMedia(_)
+            Self::ApplyBios(_)
+                | Self::ResetBios
+                | Self::EjectMedia(_)
+                | Self::InsertMedia(_)
+                | Self::Job(_)
         )
     }
 
@@ -114,6 +124,7 @@ impl BmcCommand {
             Self::InsertMedia(_) => "insert virtual media",
             Self::Subscribe(_) => "create subscription",
             Self::Unsubscribe(_) => "delete subscription",
+            Self::Job(numbered) => numbered.1.operation(),
         }
     }
 }

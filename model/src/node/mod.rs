@@ -8,6 +8,7 @@ pub mod edit;
 pub mod inspected;
 pub mod intent;
 mod interface;
+pub mod jobs;
 pub mod kept;
 mod knobs;
 mod onsets;

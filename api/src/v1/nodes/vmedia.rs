@@ -5,7 +5,8 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use baton_model::machine::BmcCommand;
+use baton_model::machine::{self, Answer, BmcCommand};
+use baton_model::mask::MASK;
 use baton_model::node::boot::unsupported;
 use serde_json::Value;
 
@@ -31,10 +32,43 @@ async fn change(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<R
     Ok(Reply::done(None))
 }
 
-/// `GET …/vmedia`: no interface can list what is inserted.
+/// The address of an image without user, password and query, which may be a signature.
+fn without_credentials(image: &str) -> String {
+    let (place, query) = image
+        .split_once('?')
+        .map_or((image, String::new()), |(place, _)| {
+            (place, format!("?{MASK}"))
+        });
+    match (place.split_once("://"), place.rsplit_once('@')) {
+        (Some((scheme, _)), Some((_, rest))) => format!("{scheme}://{MASK}@{rest}{query}"),
+        _ => format!("{place}{query}"),
+    }
+}
+
+/// `GET …/vmedia`.
 pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
-    Err(unsupported(&node, "get_virtual_media").into())
+    if &*node.interfaces.management != "redfish" {
+        return Err(unsupported(&node, "get_virtual_media").into());
+    }
+    let Answer::Media(drives) = cluster.ask(&call, &node, machine::Call::ReadMedia).await? else {
+        return Err(ApiError::unexpected_reply());
+    };
+    let id = node.id.to_string();
+    let drives = drives.iter().map(|drive| {
+        let mut drive = drive.to_map();
+        if let Some(Value::String(image)) = drive.get_mut("image") {
+            // Whoever knows the address of baton's own medium can read the token of the agent in it.
+            *image = without_credentials(&match image.split_once(&format!("/{id}/")) {
+                Some((conductor, file)) if file.contains("/boot.iso") => {
+                    format!("{conductor}/{id}/{MASK}/boot.iso")
+                }
+                _ => image.clone(),
+            });
+        }
+        Value::Object(drive)
+    });
+    Ok(Reply::of(&drives.collect::<Value>()))
 }
 
 /// `POST …/vmedia`.

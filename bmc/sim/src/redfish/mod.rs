@@ -9,11 +9,14 @@ mod bios;
 pub mod boot;
 pub mod extras;
 pub mod habits;
+mod jobs;
 pub mod media;
 pub mod message;
 pub mod parts;
 pub mod personality;
+mod raid;
 pub mod recorded;
+mod resets;
 mod resource;
 mod sensors;
 pub mod session;
@@ -62,6 +65,9 @@ pub struct RedfishFace {
     pub secure_boot: bool,
     boot_version: u32,
     bios: Bios,
+    jobs: jobs::Jobs,
+    /// The secure boot keys were deleted.
+    has_no_keys: bool,
     /// Subscriptions.
     pub extras: Extras,
     /// What is in the virtual drives.
@@ -145,7 +151,11 @@ impl RedfishFace {
         match (&mut self.recorded, rest.strip_prefix(SESSIONS)) {
             (Some(_), Some(id)) if id.len() > 1 => self.session(core, request, &id[1..]),
             (Some(recorded), _) => recorded.answer(core, now, request, caller),
-            (None, _) => self.resource(core, now, request, rest, caller),
+            (None, _) => {
+                self.jobs.settle(core, now);
+                let answer = self.jobs.answer(core, now, request, rest);
+                answer.unwrap_or_else(|| self.resource(core, now, request, rest, caller))
+            }
         }
     }
 
@@ -216,6 +226,15 @@ impl RedfishFace {
                     person.resets.contains(&word)
                 })
             }
+            (
+                ("Systems", Some(id), Some("SecureBoot")),
+                (Some("Actions"), Some("SecureBoot.ResetKeys")),
+            ) if id == person.system => self.reset_part(core, request, "ResetKeysType"),
+            (("Managers", Some(id), Some("Actions")), (Some("Manager.Reset"), None))
+                if id == person.manager =>
+            {
+                self.reset_part(core, request, "ResetType")
+            }
             (("Systems", None, None), _) => only_get(request, || {
                 collection(prefix, "ComputerSystem", "Systems", person.system)
             }),
@@ -226,7 +245,7 @@ impl RedfishFace {
                 collection(prefix, "Chassis", "Chassis", person.chassis)
             }),
             (("Managers", Some(id), None), (None, None)) if id == person.manager => {
-                only_get(request, || manager(core, prefix))
+                only_get(request, || manager(core, prefix, self.jobs.bmc.as_deref()))
             }
             (("Chassis", Some(id), None), (None, None)) if id == person.chassis => {
                 self.chassis(core, now, request)

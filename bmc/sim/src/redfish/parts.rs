@@ -35,6 +35,8 @@ pub(super) fn answer(
     );
     let count = if place == "EthernetInterfaces" {
         INTERFACES
+    } else if place == "Storage" && core.personality.has_raid() {
+        2
     } else {
         1
     };
@@ -43,7 +45,7 @@ pub(super) fn answer(
         (_, (None, None, None)) => Some(collection(
             &base,
             place.strip_suffix('s').unwrap_or(place),
-            count,
+            1..=count,
         )),
         ("Processors", (Some("1"), None, None)) => Some(processor(&base)),
         ("EthernetInterfaces", (Some(id), None, None)) => id
@@ -72,13 +74,13 @@ pub(super) fn answer(
 }
 
 /// Numbered resources of one type.
-pub(super) fn collection(base: &str, kind: &str, count: u32) -> Value {
-    let members: Vec<Value> = (1..=count)
+pub(super) fn collection(base: &str, kind: &str, numbers: impl Iterator<Item = u32>) -> Value {
+    let members: Vec<Value> = numbers
         .map(|number| json!({"@odata.id": format!("{base}/{number}")}))
         .collect();
     json!({
         "@odata.id": base, "@odata.type": format!("#{kind}Collection.{kind}Collection"), "Name": format!("{kind} Collection"),
-        "Members@odata.count": count, "Members": members,
+        "Members@odata.count": members.len(), "Members": members,
     })
 }
 

@@ -47,6 +47,13 @@ pub struct Personality {
     pub habits: Habits,
 }
 
+impl Personality {
+    /// Whether its machine has a RAID controller.
+    pub(super) fn has_raid(&self) -> bool {
+        matches!(self.name, "idrac" | "ilo" | "xcc" | "supermicro")
+    }
+}
+
 /// Plain Redfish, as DSP0266 and the Base registry have it.
 pub const GENERIC: Personality = Personality {
     name: "generic",

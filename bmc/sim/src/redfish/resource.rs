@@ -34,6 +34,7 @@ pub(super) fn service_root(core: &Core, prefix: &str) -> Value {
         "UUID": Uuid::from_bytes(core.guid()).to_string(),
         "Systems": at("/Systems"), "Managers": at("/Managers"), "Chassis": at("/Chassis"),
         "SessionService": at("/SessionService"), "EventService": at("/EventService"),
+        "UpdateService": at("/UpdateService"), "Tasks": at("/TaskService"),
         "Links": {"Sessions": at("/SessionService/Sessions")},
     })
 }
@@ -48,13 +49,14 @@ pub(super) fn collection(prefix: &str, kind: &str, place: &str, id: &str) -> Val
     })
 }
 
-pub(super) fn manager(core: &Core, prefix: &str) -> Value {
+pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value {
     let p = core.personality;
     let mut shown = json!({
         "@odata.id": format!("{prefix}{ROOT}/Managers/{}", p.manager),
         "@odata.type": "#Manager.v1_11_0.Manager",
         "Id": p.manager, "Name": "Manager", "ManagerType": "BMC",
-        "Manufacturer": p.vendor, "Model": p.model, "FirmwareVersion": p.firmware,
+        "Manufacturer": p.vendor, "Model": p.model, "FirmwareVersion": updated.unwrap_or(p.firmware),
+        "Actions": {"#Manager.Reset": {"target": format!("{prefix}{ROOT}/Managers/{}/Actions/Manager.Reset", p.manager)}},
         "PowerState": "On", "Status": {"State": "Enabled", "Health": "OK"},
         "VirtualMedia": {"@odata.id": format!("{prefix}{ROOT}/Managers/{}/VirtualMedia", p.manager)},
         "Links": {"ManagerForServers": [{"@odata.id": format!("{prefix}{ROOT}/Systems/{}", p.system)}]},

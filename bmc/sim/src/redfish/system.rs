@@ -97,7 +97,10 @@ impl RedfishFace {
                     "Id": "SecureBoot", "Name": "UEFI Secure Boot",
                     "SecureBootEnable": self.secure_boot,
                     "SecureBootCurrentBoot": if self.secure_boot { "Enabled" } else { "Disabled" },
-                    "SecureBootMode": "UserMode",
+                    "SecureBootMode": if self.has_no_keys { "SetupMode" } else { "UserMode" },
+                    "Actions": {"#SecureBoot.ResetKeys": {
+                        "target": format!("{}{ROOT}/Systems/{}/SecureBoot/Actions/SecureBoot.ResetKeys", request.prefix, p.system),
+                    }},
                 });
                 Answer {
                     etag: Some(etag),
@@ -179,7 +182,15 @@ impl RedfishFace {
             };
         }
         let mut out = String::with_capacity(SYSTEM_BYTES);
-        let written = write_system(&mut out, core, request.prefix, power, self.boot, &etag);
+        let written = write_system(
+            &mut out,
+            core,
+            request.prefix,
+            power,
+            self.boot,
+            &etag,
+            self.jobs.bios.as_deref(),
+        );
         debug_assert!(written.is_ok(), "writing to a String cannot fail");
         let mut body = out.into_bytes();
         if core.faults.has(FaultKind::NoSerial) {
@@ -213,6 +224,7 @@ fn write_system(
     power: PowerReading,
     boot: Boot,
     etag: &str,
+    updated: Option<&str>,
 ) -> std::fmt::Result {
     let p = core.personality;
     let number = core.number;
@@ -278,7 +290,8 @@ fn write_system(
     write!(
         out,
         r#","SecureBoot":{{"@odata.id":"{prefix}{ROOT}/Systems/{0}/SecureBoot"}},"Bios":{{"@odata.id":"{prefix}{ROOT}/Systems/{0}/Bios"}},"BiosVersion":"{1}""#,
-        p.system, p.firmware
+        p.system,
+        updated.unwrap_or(p.firmware)
     )?;
     for place in parts::COLLECTIONS {
         write!(

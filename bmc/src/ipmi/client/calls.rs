@@ -53,6 +53,9 @@ impl IpmiClient {
             | Call::ReadInventory
             | Call::ReadIndicators
             | Call::ReadSubscriptions
+            | Call::ReadTask(_)
+            | Call::ReadStorage
+            | Call::ReadMedia
             | Call::ReadResource(_) => Err(refusal.unsupported("IPMI does not tell")),
             Call::Send {
                 command,

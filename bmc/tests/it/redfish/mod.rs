@@ -6,6 +6,7 @@ mod broken;
 mod commands;
 mod conformance;
 mod fake;
+mod jobs;
 mod login;
 mod media;
 mod pool;

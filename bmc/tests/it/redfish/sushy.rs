@@ -10,7 +10,8 @@ use baton_bmc::redfish::RedfishClient;
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::json::Json;
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BootDevice, BootMode, BootOrder, Call, PowerAction, PowerReading,
+    Answer, BmcCommand, BmcError, BootDevice, BootMode, BootOrder, Call, Job, PowerAction,
+    PowerReading, TaskState,
 };
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -20,6 +21,9 @@ use tokio::process::{Child, Command};
 
 /// bcrypt of [`PASSWORD`], at the lowest cost.
 const PASSWORD_HASH: &str = "$2b$04$ndh8GIRUggRxsCeW7/jOverUYhhid81Jr6yNzMWtxA8nEMUpJ2t6y";
+
+/// The UUIDs of systems, without their last digit.
+const SYSTEM: &str = "27946b59-9e44-4fa7-8e91-f3527a1ef09";
 
 /// A running emulator; killed when dropped.
 struct Emulator {
@@ -32,6 +36,7 @@ struct Emulator {
 struct Options {
     tls: bool,
     basic_auth: bool,
+    two_systems: bool,
 }
 
 /// A program of `.venv`.
@@ -62,6 +67,20 @@ impl Emulator {
              SUSHY_EMULATOR_STATE_DIR = '{}'\n",
             state.display()
         );
+        if options.two_systems {
+            let systems = ["1", "2"].map(|name| json!({"uuid": format!("{SYSTEM}{name}"), "name": name, "power_state": "Off", "nics": []}));
+            config.push_str(&format!(
+                "SUSHY_EMULATOR_FAKE_SYSTEMS = {}\n",
+                json!(systems)
+            ));
+            // Only the driver for libvirt keeps versions.
+            config.push_str(
+                "from sushy_tools.emulator.resources.systems.fakedriver import FakeDriver\n\
+                 versions = {'BiosVersion': '1.0.0'}\n\
+                 FakeDriver.get_versions = lambda self, system: versions\n\
+                 FakeDriver.set_versions = lambda self, system, new: versions.update(new)\n",
+            );
+        }
         if options.tls {
             let identity = authority.issue("127.0.0.1");
             let certificate = authority.write("server.pem", &identity.certificate);
@@ -242,4 +261,41 @@ async fn speaks_tls_with_the_emulator_with_and_without_a_check() {
         .await
         .expect_err("an unknown CA");
     assert!(matches!(error, BmcError::Tls { .. }), "{error}");
+}
+
+#[tokio::test]
+async fn the_emulator_understands_an_update_and_shows_its_task_and_drives() {
+    let emulator = Emulator::start(Options {
+        two_systems: true,
+        ..Options::default()
+    })
+    .await;
+    let system = format!("/redfish/v1/Systems/{SYSTEM}1");
+    let (client, target) = (
+        client(),
+        emulator.target(json!({"redfish_system_id": system})),
+    );
+    let flash = Job::Flash(format!("{}/bios.bin", emulator.origin).into());
+    let told = client.call_once(&target, super::jobs::start(flash)).await;
+    let Ok(Answer::Receipt(receipt)) = told else {
+        panic!("{told:?}")
+    };
+    let found = client.call_once(&target, Call::ReadFirmware).await;
+    let Ok(Answer::Firmware(found)) = found else {
+        panic!("{found:?}")
+    };
+    let versions = found.firmware.expect("versions").to_map();
+    assert_eq!(versions["bios"]["current_version"], "1.1.0");
+    let task = client
+        .call_once(&target, Call::ReadTask(receipt.task.expect("a task")))
+        .await;
+    assert!(
+        matches!(&task, Ok(Answer::Task(task)) if task.state == TaskState::Done),
+        "{task:?}"
+    );
+    let media = client.call_once(&target, Call::ReadMedia).await;
+    assert!(
+        matches!(&media, Ok(Answer::Media(drives)) if drives[0].to_map()["inserted"] == false),
+        "{media:?}"
+    );
 }

@@ -40,11 +40,14 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         Call::ReadFirmware => only_redfish("bios"),
         Call::ReadInventory => only_redfish("inspect"),
         Call::ReadSubscriptions => only_redfish("get_all_subscriptions"),
+        Call::ReadMedia => only_redfish("get_virtual_media"),
         Call::ReadResource(_) => only_redfish("get_resource"),
         Call::Agent(AgentCall::FindVif(_)) => Ok(()),
         Call::ReadSensors(_) if PowerDriver::of(node).has_bmc() => Ok(()),
         Call::ReadPower
         | Call::Identify
+        | Call::ReadTask(_)
+        | Call::ReadStorage
         | Call::ReadSensors(_)
         | Call::Send { .. }
         | Call::EndSession(_)

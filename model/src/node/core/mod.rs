@@ -246,7 +246,13 @@ impl NodeCore {
                 ticket,
                 result,
                 rtt,
-            } => self.on_answer(context, ticket, result, rtt, &mut out),
+            } => {
+                if let Ok(Answer::Task(task)) = &result {
+                    let what = format!("task of the BMC: {}", task.words);
+                    self.timeline.see(context.wall, what.into());
+                }
+                self.on_answer(context, ticket, result, rtt, &mut out);
+            }
             Input::Relatives { ticket, result } => {
                 self.wake_work(context, ticket, WorkEvent::Relatives(result), &mut out);
             }

@@ -10,6 +10,7 @@ mod fencing;
 mod handover;
 mod health;
 mod inspection;
+mod jobs;
 mod offers;
 mod patience;
 mod relatives;
@@ -27,8 +28,8 @@ use crate::command::{Refusal, Reply};
 use crate::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount};
 use crate::json::Json;
 use crate::machine::{
-    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, Inventory, PowerAction, PowerRead,
-    PowerReading,
+    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, Controller, Inventory, PowerAction,
+    PowerRead, PowerReading, Receipt, Task,
 };
 use crate::node::edit::NodeEdit;
 use crate::node::power::{PowerCause, PowerRequest};
@@ -72,6 +73,9 @@ struct World {
     vendor: Option<Box<str>>,
     identified: u32,
     hardware: health::Hardware,
+    /// The task of each job, and the RAID controllers.
+    task: Option<Task>,
+    storage: Vec<Controller>,
     /// Whether the BMC's machine follows commands, and how long it takes.
     obeys: bool,
     pending: Option<(Mono, PowerReading)>,
@@ -179,6 +183,8 @@ impl World {
             wake: Mono(0),
             bmc: Ok(PowerReading::On),
             vendor: None,
+            task: None,
+            storage: Vec::new(),
             identified: 0,
             hardware: health::Hardware::default(),
             obeys: true,
@@ -449,6 +455,19 @@ impl World {
                 Ok(Answer::Identity(BmcIdentity {
                     vendor: self.vendor.clone(),
                     ..BmcIdentity::default()
+                }))
+            }
+            Call::ReadTask(_) => Ok(Answer::Task(self.task.clone().expect("a task"))),
+            Call::ReadStorage => Ok(Answer::Storage(self.storage.clone())),
+            Call::Send {
+                command: command @ BmcCommand::Job(_),
+                session,
+            } => {
+                self.sent(command, &session)?;
+                let task = self.task.as_ref().map(|_| "/task".into());
+                Ok(Answer::Receipt(Receipt {
+                    task,
+                    at_restart: false,
                 }))
             }
             Call::Send { command, session } => self.sent(command, &session),

@@ -8,8 +8,11 @@ use crate::command::NodeChange;
 use crate::hardware;
 use crate::ids::NodeId;
 use crate::json::Json;
+use crate::machine::Job;
 use crate::node::bios;
+use crate::node::jobs::{self, JobStep, layout};
 use crate::node::power::PowerRequest;
+use crate::node::provision::ProvisionState;
 use crate::node::ramdisk::{Ramdisk, boots_from_volume};
 use crate::node::record::NodeRecord;
 use crate::object::Kind as ObjectKind;
@@ -56,6 +59,26 @@ const fn bios(step: &'static str, change: BiosChange) -> Known {
     }
 }
 
+/// A step that consists of jobs of the BMC.
+const fn job(
+    interface: &'static str,
+    step: &'static str,
+    flows: &'static [Flow],
+    jobs: JobStep,
+) -> Known {
+    Known {
+        of: "redfish",
+        abortable: false,
+        kind: Kind::Jobs(jobs),
+        ..fake(interface, step, flows, 0)
+    }
+}
+
+/// The same without arguments.
+const fn fixed(step: &'static str, flows: &'static [Flow], jobs: &'static [Job]) -> Known {
+    job("management", step, flows, JobStep::Fixed(jobs))
+}
+
 /// A step of a deployment that writes an image.
 const fn direct(step: &'static str, priority: u64, kind: Kind) -> Known {
     Known {
@@ -66,6 +89,8 @@ const fn direct(step: &'static str, priority: u64, kind: Kind) -> Known {
 }
 
 const MANUAL: &[Flow] = &[Flow::Clean, Flow::Deploy, Flow::Service];
+const NOT_DEPLOY: &[Flow] = &[Flow::Clean, Flow::Service];
+const NOT_SERVICE: &[Flow] = &[Flow::Clean, Flow::Deploy];
 
 /// Steps of the fake interfaces (Ironic `drivers/modules/fake.py`), and those that need no agent (Ironic `redfish/bios.py`).
 pub(super) const ALL: &[Known] = &[
@@ -94,6 +119,36 @@ pub(super) const ALL: &[Known] = &[
     },
     bios(APPLY, BiosChange::Apply),
     bios("factory_reset", BiosChange::Reset),
+    // Nova switches the machine off as soon as a deployment fails, and the BMC may still be writing then.
+    job("firmware", "update", NOT_DEPLOY, JobStep::Firmware),
+    job(
+        "management",
+        "update_firmware",
+        NOT_DEPLOY,
+        JobStep::Firmware,
+    ),
+    job("raid", APPLY, &[Flow::Deploy, Flow::Service], JobStep::Raid),
+    job(
+        "raid",
+        "create_configuration",
+        &[Flow::Clean],
+        JobStep::Raid,
+    ),
+    job("raid", "delete_configuration", MANUAL, JobStep::Raid),
+    fixed(
+        "reset_secure_boot_keys_to_default",
+        NOT_SERVICE,
+        &[Job::ResetKeys],
+    ),
+    fixed("clear_secure_boot_keys", NOT_SERVICE, &[Job::ClearKeys]),
+    // Ironic `drac/management.py`.
+    fixed("reset_idrac", &[Flow::Clean], &[Job::RestartBmc]),
+    fixed("clear_job_queue", &[Flow::Clean], &[Job::ClearJobQueue]),
+    fixed(
+        "known_good_state",
+        &[Flow::Clean],
+        &[Job::RestartBmc, Job::ClearJobQueue],
+    ),
 ];
 
 /// The step that carries BIOS settings.
@@ -106,7 +161,20 @@ fn find(node: &NodeRecord, step: &Value) -> Option<&'static Known> {
         known.interface == interface
             && known.step == name
             && interface_of(node, interface) == known.of
+            && !is_left_to_agent(node, known.kind, step)
     })
+}
+
+/// Whether a step with the name of a job means the step of the deploy agent. Most Redfish nodes have the RAID interface `redfish`
+/// without anybody's choice, and what deletes their software RAID in automated cleaning must not delete their hardware RAID.
+fn is_left_to_agent(node: &NodeRecord, kind: Kind, step: &Value) -> bool {
+    let Kind::Jobs(kind) = kind else {
+        return false;
+    };
+    let is_automated = Flow::of(node.provision_state) == Some(Flow::Clean)
+        && node.target_provision_state != Some(ProvisionState::Manageable);
+    let has_begun = step.get(jobs::KEY).is_some();
+    is_automated || kind == JobStep::Raid && !has_begun && layout::is_software(node, step)
 }
 
 /// The name of the node's interface of this kind.
@@ -203,6 +271,9 @@ pub fn named_children(step: &Value) -> Option<Vec<NodeId>> {
 
 /// What is wrong with the arguments of a step, if anything is.
 pub(super) fn wrong_arguments(step: &Value) -> Option<&'static str> {
+    if step.get(jobs::KEY).is_some() {
+        return Some("has the key bmc_jobs, which only baton writes.");
+    }
     let applies = word(step, "interface") == "bios" && word(step, "step") == APPLY;
     applies.then(|| bios::wanted(step).err()).flatten()
 }
@@ -234,6 +305,7 @@ pub(crate) fn fake_failure(node: &NodeRecord, step: &Value) -> Option<String> {
             | Kind::EndRamdisk
             | Kind::Instant
             | Kind::Asynchronous
+            | Kind::Jobs(_)
             | Kind::Bios(_),
         )
         | None => word(step, "interface"),

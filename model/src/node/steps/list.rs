@@ -4,6 +4,7 @@ use super::catalog::{ALL, interface_of, is_agents_own, kind, name, name_of, word
 use super::progress::Progress;
 use super::{Flow, Kind};
 use crate::json::Json;
+use crate::node::jobs;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -112,6 +113,14 @@ pub(crate) fn with_offers(
             all.extend_from_slice(outside);
         }
         Flow::Clean | Flow::Service => all.extend_from_slice(rest),
+    }
+    // An agent runs in the machine of a tenant, and must not say which files baton serves.
+    for step in all
+        .iter_mut()
+        .skip(begun.len())
+        .filter_map(Value::as_object_mut)
+    {
+        step.remove(jobs::KEY);
     }
     // Whoever wrote a step, only the agent knows whether it may be interrupted (Ironic `_validate_user_step`).
     let own = all

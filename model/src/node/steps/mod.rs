@@ -15,6 +15,7 @@ mod runbook;
 #[cfg(test)]
 mod tests;
 
+use super::jobs::JobStep;
 use super::power::PowerRequest;
 use super::provision::ProvisionState;
 
@@ -74,6 +75,8 @@ pub enum Kind {
     Wait(u32),
     /// Changes BIOS settings, which takes a restart.
     Bios(BiosChange),
+    /// Has the BMC carry out jobs.
+    Jobs(JobStep),
     /// Boots the ramdisk with the deploy agent.
     Ramdisk,
     /// Boots the medium or the volume that the instance consists of, now and from now on.
@@ -103,6 +106,8 @@ impl Kind {
             | Self::Wait(_)
             // Settings that are there already are not told again, and a reset changes nothing the second time.
             | Self::Bios(_)
+            // The record says how far each job is.
+            | Self::Jobs(_)
             // The agent knows what it has done.
             | Self::Ramdisk
             // It keeps nothing, so another start loses nothing.

@@ -129,6 +129,15 @@ impl Progress {
         vec![NodeChange::InternalInfo(Json::from_map(&self.info))]
     }
 
+    /// What writes down news in the running step.
+    pub(crate) fn replace_running(self, step: Value) -> Vec<NodeChange> {
+        let mut steps = self.steps().to_vec();
+        if let Some(running) = self.index().and_then(|index| steps.get_mut(index)) {
+            *running = step;
+        }
+        self.list(steps)
+    }
+
     /// What is written before the step at `index` begins.
     #[must_use]
     pub fn enter(mut self, index: usize) -> Vec<NodeChange> {
@@ -218,6 +227,7 @@ pub fn after_takeover(node: &NodeRecord, flow: Flow) -> Resume {
             | Kind::FinishDisk
             | Kind::EndRamdisk
             | Kind::Bios(_)
+            | Kind::Jobs(_)
             | Kind::Asynchronous
             | Kind::Hold
             | Kind::Wait(_)

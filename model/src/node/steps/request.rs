@@ -101,7 +101,9 @@ pub fn check(
                 let why = format!("may wait at most {wait_max} seconds, not {seconds}.");
                 return refuse(step, &why);
             }
-            Some(Kind::Bios(_)) if PowerDriver::of(node) != PowerDriver::Redfish => {
+            Some(Kind::Bios(_) | Kind::Jobs(_))
+                if PowerDriver::of(node) != PowerDriver::Redfish =>
+            {
                 return refuse(
                     step,
                     "needs the power interface redfish, which reaches the same BMC.",
@@ -110,6 +112,7 @@ pub fn check(
             Some(Kind::Power(_)) if !can_switch(node) => {
                 return refuse(step, "needs a power interface that can change power.");
             }
+            Some(Kind::Jobs(jobs)) => jobs.check(node, step).or_else(|why| refuse(step, &why))?,
             Some(_) => {}
         }
     }
@@ -130,6 +133,9 @@ pub fn wanted(node: &NodeRecord, verb: Verb, arguments: &Map<String, Value>) -> 
         Flow::Deploy => list::deploy(node, arguments),
         Flow::Clean | Flow::Service => given(flow, arguments),
     };
+    let uses_jobs = steps
+        .iter()
+        .any(|step| matches!(kind(node, flow, step), Some(Kind::Jobs(_))));
     let mut progress = Progress::of(node, flow);
     let lessee = arguments.get(LESSEE).and_then(Value::as_str);
     let lessee = lessee.filter(|_| node.lessee.is_none());
@@ -147,6 +153,7 @@ pub fn wanted(node: &NodeRecord, verb: Verb, arguments: &Map<String, Value>) -> 
         info.insert("configdrive".to_owned(), drive.clone());
         changes.push(NodeChange::InstanceInfo(Json::from_map(&info)));
     }
+    changes.extend(uses_jobs.then_some(NodeChange::UsesJobs));
     changes.extend(lessee.map(|lessee| NodeChange::Edit(NodeEdit::Lessee(Some(lessee.into())))));
     changes
 }

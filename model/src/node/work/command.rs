@@ -54,9 +54,10 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
             )
         }
         // Power requests and steps send these, and nothing else does.
-        BmcCommand::Power(_) | BmcCommand::ApplyBios(_) | BmcCommand::ResetBios => {
-            (false, command.operation())
-        }
+        BmcCommand::Power(_)
+        | BmcCommand::ApplyBios(_)
+        | BmcCommand::ResetBios
+        | BmcCommand::Job(_) => (false, command.operation()),
     };
     if can {
         Ok(())

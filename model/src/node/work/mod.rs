@@ -14,6 +14,7 @@ mod connect;
 mod contact;
 mod engine;
 mod inspect;
+mod jobs;
 mod plan;
 mod power;
 mod refusal;
@@ -78,11 +79,7 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// How long the BMC may be busy or silent before the work fails. Before anything was done to the machine little is lost, and
     /// whoever mistyped an address wants to know.
     fn patience(&self, view: NodeView<'_>) -> Duration {
-        if view.announced().is_some() {
-            BMC_AWAY_MAX
-        } else {
-            view.context.knobs.change_timeout
-        }
+        view.usual_patience()
     }
 
     /// The least pause before a command is sent again that the BMC did not take just now; `None` if it was sent often enough.
@@ -264,6 +261,15 @@ impl<'a> NodeView<'a> {
     /// The last command that was announced for this work, be it by a former holder.
     fn announced(&self) -> Option<&'a BmcWrite> {
         self.node.intent.as_ref()?.write.as_ref()
+    }
+
+    /// See [`WorkKind::patience`].
+    fn usual_patience(&self) -> Duration {
+        if self.announced().is_some() {
+            BMC_AWAY_MAX
+        } else {
+            self.context.knobs.change_timeout
+        }
     }
 
     /// Records the power state.

@@ -1,6 +1,7 @@
 //! Cleaning, deployment and service: flows of steps. Each step is written down, carried out, and followed by the next, until
 //! the entry that ends the flow. `node::steps` knows which steps there are.
 
+use super::jobs::Run;
 use super::{
     LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, by,
     check_maintenance, plan,
@@ -307,13 +308,13 @@ impl WorkKind for Steps {
     }
 
     fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        let entry = if steps::uses_agent(view.node) {
+        // Work that goes on after a hold keeps its agent, and may have jobs left.
+        let goes_on = matches!(self.asked, Some((Verb::Unhold, _)));
+        let entry = if goes_on || steps::uses_agent(view.node) {
             agent::opening
         } else {
             LockEntry::provision
         };
-        // Work that goes on after a hold keeps its agent.
-        let goes_on = matches!(self.asked, Some((Verb::Unhold, _)));
         let left_over = agent::left_over(view).filter(|_| !goes_on);
         let mut node = view.node.clone();
         if left_over.is_some() {
@@ -332,6 +333,11 @@ impl WorkKind for Steps {
         };
         let limited = limited.map(|(work, max)| NodeChange::CheckLimit { work, max });
         let wanted = steps::wanted(&node, *verb, &arguments.to_map());
+        let entry = if wanted.contains(&NodeChange::UsesJobs) {
+            agent::opening
+        } else {
+            entry
+        };
         entry(limited.into_iter().chain(left_over).chain(wanted).collect())
     }
 
@@ -379,12 +385,19 @@ impl WorkKind for Steps {
                 )])
             }
             Some(StepKind::Bios(change)) => Self::bios(view, change, &step),
+            Some(StepKind::Jobs(_)) => {
+                let next = Run::of(view, self.flow).and_then(Run::begin);
+                return next.unwrap_or_else(|| self.next(view, Vec::new()));
+            }
         };
         steps.map_or_else(Next::Fail, Next::Do)
     }
 
     /// BIOS settings, before the machine is told anything or after its restart.
     fn heard(&self, view: NodeView<'_>, heard: StepAnswer<'_>) -> Result<Next, Box<str>> {
+        if let Some(run) = Run::of(view, self.flow) {
+            return run.heard(heard.answer).map_err(Into::into);
+        }
         let found = match heard.answer {
             Answer::Steps(found) => return Ok(self.listed(view, found)),
             Answer::Firmware(found) => found,
@@ -418,6 +431,9 @@ impl WorkKind for Steps {
 
     /// The running step has done its part.
     fn end(&self, view: NodeView<'_>, told: Option<Answer>) -> Next {
+        if let Some(run) = Run::of(view, self.flow) {
+            return run.end(told);
+        }
         let node = view.node;
         let ramdisk = Ramdisk::of(node);
         let progress = Progress::of(node, self.flow);
@@ -468,6 +484,7 @@ impl WorkKind for Steps {
                 StepKind::Ramdisk
                 | StepKind::FinishDisk
                 | StepKind::Children(_)
+                | StepKind::Jobs(_)
                 | StepKind::Hold
                 | StepKind::Wait(_)
                 | StepKind::Asynchronous,
@@ -477,20 +494,26 @@ impl WorkKind for Steps {
         self.next(view, learnt)
     }
 
-    /// Whether a machine was restarted for its BIOS settings shows in the settings.
+    /// Whether a machine was restarted for its BIOS settings shows in the settings, and whether a job was started shows in its result.
     fn refused(&self, view: NodeView<'_>, refusal: NotTaken<'_>) -> Remedy {
         let progress = Progress::of(view.node, self.flow);
         let step = progress.running();
         let kind = step.and_then(|step| steps::kind(view.node, self.flow, step));
-        if matches!(kind, Some(StepKind::Bios(_)))
-            && matches!(refusal.command, BmcCommand::Power(_))
-            && refusal.is_in_doubt()
-        {
+        let shows = matches!(
+            (kind, refusal.command),
+            (Some(StepKind::Bios(_)), BmcCommand::Power(_)) | (_, BmcCommand::Job(_))
+        );
+        if shows && refusal.is_in_doubt() {
             return Remedy::GoOn;
         }
         refusal
             .for_one_boot(view)
             .map_or(Remedy::None, Remedy::Instead)
+    }
+
+    fn patience(&self, view: NodeView<'_>) -> Duration {
+        let short = Run::of(view, self.flow).and_then(|run| run.patience());
+        short.unwrap_or_else(|| view.usual_patience())
     }
 
     fn silent(&self, view: NodeView<'_>, seen: &str) -> Next {

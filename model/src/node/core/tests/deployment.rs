@@ -75,6 +75,7 @@ impl Agent {
             }
             AgentCall::Connect(network) => self.connected.push(*network),
             AgentCall::FindVif(_) => {}
+            AgentCall::PrepareFirmware(_) => return Ok(Answer::FirmwareFile(Default::default())),
             AgentCall::ReadInventory => {
                 return Ok(Answer::Inventory(Box::new(Inventory {
                     memory_mb: Some(4096),

@@ -3,7 +3,7 @@
 use super::{Doing, Hands, RETRY_AFTER, Turn, Work};
 use crate::env::Mono;
 use crate::ids::Ticket;
-use crate::machine::{AgentCall, Answer, Call, ErrorClass, PowerRead};
+use crate::machine::{AgentCall, Answer, BmcCommand, Call, ErrorClass, PowerRead};
 use crate::node::interface::ReadError;
 use crate::node::power::PowerState;
 use crate::node::work::StepAnswer;
@@ -20,6 +20,9 @@ const ASK_MAX: Duration = Duration::from_secs(10);
 
 /// The least time between two attempts to connect a machine. Each is several requests to a service that all machines share.
 const CONNECT_AGAIN: Duration = Duration::from_secs(2);
+
+/// The least time between two looks at a job. Jobs take minutes, and keep their BMC busy.
+const JOB_AGAIN: Duration = Duration::from_secs(1);
 
 /// How long to wait until the next poll, when one that took `took` (the wait for its turn included) came back `waited`
 /// after the command. An eightieth of the wait: an edge is seen at most 40 ms late if the machine took three seconds, and a
@@ -157,6 +160,9 @@ impl Work {
             Doing::Warming { .. } => self.warmed(result.map(drop), hands),
             Doing::Sent { errand, .. } => {
                 let errand = errand.clone();
+                if matches!(errand.command, BmcCommand::Job(_)) {
+                    self.told = result.as_ref().ok().cloned();
+                }
                 self.sent(errand, result.map(drop), hands)
             }
             Doing::Awaiting { .. } => self.polled(result, hands),
@@ -259,6 +265,14 @@ impl Work {
         let now = hands.now();
         let least = if self.connects() {
             CONNECT_AGAIN
+        } else if matches!(
+            self.doing,
+            Doing::Asking {
+                call: Call::ReadTask(_) | Call::ReadStorage,
+                ..
+            }
+        ) {
+            JOB_AGAIN
         } else {
             POLL_FIRST
         };

@@ -1,0 +1,33 @@
+//! The actions that restart a simulated BMC, and that reset its secure boot keys.
+
+use super::RedfishFace;
+use super::message::{Answer, Request};
+use super::session::Sessions;
+use crate::core::Core;
+use hyper::Method;
+use serde_json::Value;
+
+impl RedfishFace {
+    /// Carries out the action whose kind is in this parameter.
+    pub(super) fn reset_part(
+        &mut self,
+        core: &mut Core,
+        request: &Request<'_>,
+        parameter: &str,
+    ) -> Answer {
+        if request.method != Method::POST {
+            return Answer::method_not_allowed("POST");
+        }
+        let body: Value = serde_json::from_slice(request.body).unwrap_or_default();
+        match (parameter, body[parameter].as_str()) {
+            ("ResetType", Some("GracefulRestart")) => {
+                core.counters.bmc_restarts += 1;
+                self.sessions = Sessions::default();
+            }
+            ("ResetKeysType", Some("DeleteAllKeys")) => self.has_no_keys = true,
+            ("ResetKeysType", Some("ResetAllKeysToDefault")) => self.has_no_keys = false,
+            _ => return Answer::not_in_list(parameter, &body[parameter]),
+        }
+        Answer::empty(204)
+    }
+}

@@ -1,0 +1,216 @@
+//! Sending jobs, and reading their tasks. Sources: DSP0266 §Asynchronous operations; DSP2046 UpdateService, Task, Manager and
+//! SecureBoot; Ironic `drac/management.py` for Dell's job queue.
+
+use super::answer;
+use super::change::Order;
+use super::conversation::Conversation;
+use super::exchange::HttpAnswer;
+use baton_model::machine::{BmcError, Job, Receipt, Task, TaskState};
+use bytes::Bytes;
+use hyper::{Method, StatusCode, Uri, header};
+use serde_json::{Value, json};
+
+/// Messages of a task that waits for the machine to restart: those of DMTF's registries Base and Update, and Dell's "scheduled".
+const WANTS_RESTART: [&str; 4] = [
+    "ResetRequired",
+    "AwaitToActivate",
+    "AwaitToUpdate",
+    "JCP001",
+];
+
+/// Where the BMC tells how an accepted job goes. The task is better than its monitor, which may answer only once at the end.
+fn task_of(accepted: &HttpAnswer) -> Option<Uri> {
+    let body = answer::resource(&accepted.body).unwrap_or_default();
+    let task = answer::link_at(&body, "").filter(|_| body["TaskState"].is_string());
+    task.or_else(|| {
+        let location = answer::link(accepted.headers.get(header::LOCATION)?.to_str().ok()?)?;
+        (accepted.status == StatusCode::ACCEPTED || location.path().contains("/Task"))
+            .then_some(location)
+    })
+}
+
+/// `None` if the resource is no task. A state that is not known counts as running.
+fn task(resource: &Value) -> Option<Task> {
+    let word = resource["TaskState"]
+        .as_str()
+        .or(resource["JobState"].as_str())?;
+    let state = match word {
+        "Completed" if resource["TaskStatus"] != "Critical" => TaskState::Done,
+        "Completed" | "CompletedWithErrors" | "Exception" | "Killed" | "Cancelled" | "Failed" => {
+            TaskState::Failed
+        }
+        "New" | "Starting" | "Pending" | "Scheduled" => TaskState::Waiting,
+        _ => TaskState::Running,
+    };
+    let message = resource["Messages"]
+        .as_array()
+        .and_then(|all| all.last())
+        .unwrap_or(resource);
+    let id = message["MessageId"]
+        .as_str()
+        .and_then(|id| id.rsplit('.').next());
+    let percent = resource["PercentComplete"]
+        .as_u64()
+        .map(|percent| format!("{percent} %"));
+    let words = [Some(word), percent.as_deref(), message["Message"].as_str()];
+    Some(Task {
+        state,
+        wants_restart: id.is_some_and(|id| WANTS_RESTART.contains(&id)),
+        words: words
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(", ")
+            .into(),
+    })
+}
+
+/// BMCs quote the address of the firmware, and whoever knows it can fetch the file.
+fn without_addresses(words: &str) -> String {
+    let words = words.split(' ').map(|word| {
+        if word.contains("/firmware/") {
+            "***"
+        } else {
+            word
+        }
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+impl Conversation<'_> {
+    /// Starts a job, with one request that changes something.
+    pub(super) async fn start_job(&mut self, job: &Job) -> Result<Receipt, BmcError> {
+        let order = self.order(job).await.map_err(|error| match error {
+            // Only reads have left, so the job is not in doubt and may be tried again.
+            BmcError::Garbled { bmc, reason, .. } | BmcError::Unreachable { bmc, reason } => {
+                BmcError::Busy {
+                    bmc,
+                    reason,
+                    retry_after: None,
+                }
+            }
+            error => error,
+        })?;
+        let body = order.body.map(|body| Bytes::from(body.to_string()));
+        let method = if body.is_some() {
+            Method::POST
+        } else {
+            Method::DELETE
+        };
+        let told = self.request(&method, &order.target, body).await?;
+        self.judge_change(&told)?;
+        Ok(Receipt {
+            task: task_of(&told).map(|path| path.to_string().into()),
+            at_restart: order.at_restart,
+        })
+    }
+
+    async fn order(&mut self, job: &Job) -> Result<Order, BmcError> {
+        let system = self.read_system().await?;
+        let (resource, action, body) = match job {
+            Job::CreateVolume(new) => return self.order_volume(new).await,
+            Job::DeleteVolume { collection, path } => {
+                return self.order_deletion(collection, path).await;
+            }
+            Job::Flash(image) => {
+                self.image = Some(image.clone());
+                let root = self.required(&self.root_path()?).await?;
+                // AMI and HPE Cray EX require the protocol.
+                let protocol = if image.starts_with("https:") {
+                    "HTTPS"
+                } else {
+                    "HTTP"
+                };
+                let mut body = json!({"ImageURI": image, "TransferProtocol": protocol});
+                let systems = self.linked(&root, "/Systems").await?;
+                // Without a target, a BMC with several machines may update all of them.
+                if systems.is_none_or(|systems| answer::members(&systems).len() != 1) {
+                    body["Targets"] = json!([self.system_path().await?.path()]);
+                }
+                (
+                    self.linked(&root, "/UpdateService").await?,
+                    "#UpdateService.SimpleUpdate",
+                    body,
+                )
+            }
+            Job::RestartBmc => {
+                let manager = self.first_manager(&system).await?;
+                let allowed =
+                    manager["Actions"]["#Manager.Reset"]["ResetType@Redfish.AllowableValues"]
+                        .as_array();
+                let is_graceful =
+                    allowed.is_none_or(|all| all.iter().any(|one| one == "GracefulRestart"));
+                let kind = if is_graceful {
+                    "GracefulRestart"
+                } else {
+                    "ForceRestart"
+                };
+                (Some(manager), "#Manager.Reset", json!({"ResetType": kind}))
+            }
+            Job::ClearJobQueue => {
+                let manager = self.first_manager(&system).await?;
+                let service = self
+                    .linked(&manager, "/Links/Oem/Dell/DellJobService")
+                    .await?;
+                (
+                    service,
+                    "#DellJobService.DeleteJobQueue",
+                    json!({"JobID": "JID_CLEARALL"}),
+                )
+            }
+            Job::ResetKeys | Job::ClearKeys => {
+                let kind = if *job == Job::ResetKeys {
+                    "ResetAllKeysToDefault"
+                } else {
+                    "DeleteAllKeys"
+                };
+                (
+                    self.linked(&system, "/SecureBoot").await?,
+                    "#SecureBoot.ResetKeys",
+                    json!({"ResetKeysType": kind}),
+                )
+            }
+        };
+        let target = resource
+            .and_then(|resource| answer::link(resource["Actions"][action]["target"].as_str()?));
+        Ok(Order {
+            target: target
+                .ok_or_else(|| self.unsupported(&format!("it has no action {action}")))?,
+            body: Some(body),
+            at_restart: false,
+        })
+    }
+
+    async fn first_manager(&mut self, system: &Value) -> Result<Value, BmcError> {
+        match self.managers(system).await?.first() {
+            Some(path) => self.required(path).await,
+            None => Err(self.unsupported("its system has no manager")),
+        }
+    }
+
+    /// Reads a task, or its monitor.
+    pub(super) async fn read_task(&mut self, path: &str) -> Result<Task, BmcError> {
+        let told = self.request(&Method::GET, &self.named(path)?, None).await?;
+        let body = answer::resource(&told.body);
+        let mut found = match body.as_ref().ok().and_then(task) {
+            Some(found) => found,
+            None => Task {
+                state: match told.status.as_u16() {
+                    202 => TaskState::Running,
+                    404 | 410 => TaskState::Gone,
+                    // At the end a monitor answers what the operation would have answered. A task always says its state.
+                    _ if !path.to_ascii_lowercase().contains("mon") => {
+                        return Err(self.garbled("the task has no TaskState"));
+                    }
+                    200 | 201 | 204 if body.is_ok() || told.body.is_empty() => TaskState::Done,
+                    400 => TaskState::Failed,
+                    _ => return Err(self.garbled(&without_addresses(&self.words(&told)))),
+                },
+                wants_restart: false,
+                words: self.words(&told),
+            },
+        };
+        found.words = self.clean(&without_addresses(&found.words));
+        Ok(found)
+    }
+}

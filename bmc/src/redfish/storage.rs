@@ -1,0 +1,216 @@
+//! RAID controllers with their disks and volumes. Sources: DSP2046 Storage, Drive and Volume; DSP0266 §Operation apply time.
+//!
+//! Unlike an inventory, nothing is left out: the disks of a volume that could not be read would look free.
+
+use super::answer;
+use super::change::Order;
+use super::conversation::Conversation;
+use super::resource::links;
+use baton_model::machine::{BmcError, Controller, Drive, NewVolume, Volume};
+use hyper::Uri;
+use serde_json::{Value, json};
+
+/// Most members of one list. Large controllers take 240 disks.
+const MEMBERS_MAX: usize = 256;
+
+fn word(resource: &Value, key: &str) -> Box<str> {
+    answer::text(resource, key).unwrap_or_default()
+}
+
+/// HPE writes the same path with and without a slash at its end.
+fn plain(path: &Uri) -> Box<str> {
+    path.path().trim_end_matches('/').into()
+}
+
+fn drive((path, found): &(Uri, Value)) -> Drive {
+    let bytes = found["CapacityBytes"].as_u64().unwrap_or_default();
+    let status = &found["Status"];
+    let states = [
+        "/Oem/Dell/DellPhysicalDisk/RaidStatus",
+        "/Oem/Lenovo/DriveStatus",
+    ];
+    let mut states = states
+        .iter()
+        .filter_map(|pointer| found.pointer(pointer)?.as_str());
+    let unfit = if states.any(|state| state.to_ascii_lowercase().contains("foreign")) {
+        Some("has a foreign configuration")
+    } else if found["HotspareType"]
+        .as_str()
+        .is_some_and(|kind| kind != "None")
+    {
+        Some("is a hot spare")
+    } else if bytes == 0
+        || matches!(
+            status["State"].as_str(),
+            Some("Absent" | "Disabled" | "UnavailableOffline")
+        )
+    {
+        Some("is not available")
+    } else if status["Health"]
+        .as_str()
+        .is_some_and(|health| health != "OK")
+    {
+        Some("is not healthy")
+    } else {
+        None
+    };
+    Drive {
+        id: word(found, "Id"),
+        path: plain(path),
+        bytes,
+        media: word(found, "MediaType"),
+        protocol: word(found, "Protocol"),
+        unfit: unfit.map(Into::into),
+    }
+}
+
+fn volume((path, found): &(Uri, Value)) -> Volume {
+    let mut drives: Vec<_> = links(found, "/Links/Drives").iter().map(plain).collect();
+    drives.sort();
+    let mut names = found["Identifiers"].as_array().into_iter().flatten();
+    let wwn = names
+        .find(|name| name["DurableNameFormat"] == "NAA")
+        .map(|name| word(name, "DurableName"));
+    Volume {
+        id: word(found, "Id"),
+        path: plain(path),
+        name: word(found, "Name"),
+        raid_type: if found["VolumeType"] == "RawDevice" {
+            Volume::JBOD.into()
+        } else {
+            word(found, "RAIDType")
+        },
+        bytes: found["CapacityBytes"].as_u64().unwrap_or_default(),
+        drives,
+        wwn: wwn.filter(|wwn| {
+            matches!(wwn.len(), 16 | 32) && wwn.bytes().all(|byte| byte.is_ascii_hexdigit())
+        }),
+    }
+}
+
+/// When changes of this collection are to happen, if it says what it can: at once if possible.
+fn apply_time(collection: &Value) -> Option<&'static str> {
+    let times = collection["@Redfish.OperationApplyTimeSupport"]["SupportedValues"].as_array()?;
+    ["Immediate", "OnReset"]
+        .into_iter()
+        .find(|time| times.iter().any(|one| one == time))
+}
+
+impl Conversation<'_> {
+    /// Every resource in a list of links.
+    async fn every(&mut self, resource: &Value, list: &str) -> Result<Vec<(Uri, Value)>, BmcError> {
+        let paths = links(resource, list);
+        let count = resource
+            .pointer(list)
+            .and_then(Value::as_array)
+            .map_or(0, Vec::len);
+        if count != paths.len()
+            || count > MEMBERS_MAX
+            || resource["Members@odata.nextLink"].is_string()
+        {
+            return Err(
+                self.unsupported("a list of its disks or volumes cannot be read completely")
+            );
+        }
+        let mut found = Vec::new();
+        for path in paths {
+            let member = self.required(&path).await?;
+            found.push((path, member));
+        }
+        Ok(found)
+    }
+
+    /// Every member of a collection that a resource links to.
+    async fn every_member(
+        &mut self,
+        resource: &Value,
+        pointer: &str,
+    ) -> Result<Vec<(Uri, Value)>, BmcError> {
+        let Some(path) = answer::link_at(resource, pointer) else {
+            return Ok(Vec::new());
+        };
+        let collection = self.required(&path).await?;
+        self.every(&collection, "/Members").await
+    }
+
+    /// The controllers that say which RAID levels they can create.
+    pub(super) async fn read_storage(&mut self) -> Result<Vec<Controller>, BmcError> {
+        let system = self.read_system().await?;
+        let mut found = Vec::new();
+        for (_, storage) in self.every_member(&system, "/Storage").await? {
+            let Some(collection) = answer::link_at(&storage, "/Volumes") else {
+                continue;
+            };
+            let mut controller = storage["StorageControllers"][0].clone();
+            if !controller["SupportedRAIDTypes"].is_array() {
+                let linked = self.every_member(&storage, "/Controllers").await?;
+                controller = linked.into_iter().next().unwrap_or_default().1;
+            }
+            let types = controller["SupportedRAIDTypes"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            let types: Vec<Box<str>> = types
+                .filter_map(Value::as_str)
+                .map(|one| answer::printable(one).into())
+                .collect();
+            if types.iter().any(|one| &**one != Volume::JBOD) {
+                found.push(Controller {
+                    id: word(&storage, "Id"),
+                    collection: plain(&collection),
+                    types,
+                    drives: self
+                        .every(&storage, "/Drives")
+                        .await?
+                        .iter()
+                        .map(drive)
+                        .collect(),
+                    volumes: self
+                        .every_member(&storage, "/Volumes")
+                        .await?
+                        .iter()
+                        .map(volume)
+                        .collect(),
+                });
+            }
+        }
+        Ok(found)
+    }
+
+    /// The request that creates a volume.
+    pub(super) async fn order_volume(&mut self, new: &NewVolume) -> Result<Order, BmcError> {
+        let target = self.named(&new.collection)?;
+        let time = apply_time(&self.required(&target).await?);
+        let drives: Vec<Value> = new
+            .drives
+            .iter()
+            .map(|path| json!({"@odata.id": path}))
+            .collect();
+        let mut body = json!({
+            "RAIDType": new.raid_type, "Links": {"Drives": drives}, "CapacityBytes": new.bytes, "Name": new.name,
+            "@Redfish.OperationApplyTime": time,
+        });
+        if let Value::Object(fields) = &mut body {
+            fields.retain(|_, value| !value.is_null());
+        }
+        Ok(Order {
+            target,
+            body: Some(body),
+            at_restart: time == Some("OnReset"),
+        })
+    }
+
+    /// The request that deletes one.
+    pub(super) async fn order_deletion(
+        &mut self,
+        collection: &str,
+        path: &str,
+    ) -> Result<Order, BmcError> {
+        let collection = self.required(&self.named(collection)?).await?;
+        Ok(Order {
+            target: self.named(path)?,
+            body: None,
+            at_restart: apply_time(&collection) == Some("OnReset"),
+        })
+    }
+}

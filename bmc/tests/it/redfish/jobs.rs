@@ -1,0 +1,151 @@
+//! Jobs and their tasks, against BMCs that answer in the forms of several makers.
+
+use super::fake::{FakeBmc, json_answer};
+use super::server::{Server, answer};
+use super::{Calls as _, client, target};
+use baton_model::machine::{Answer, BmcCommand, BmcSession, Call, Job, TaskState};
+use serde_json::{Value, json};
+
+pub(super) fn start(job: Job) -> Call {
+    let command = BmcCommand::Job(Box::new((1, job)));
+    Call::Send {
+        command,
+        session: BmcSession::Unbound,
+    }
+}
+
+/// A BMC whose system links to these resources.
+async fn serving(resources: Value) -> Server {
+    let bmc = FakeBmc::new();
+    let system = bmc.state().system_path;
+    Server::plain(move |seen| match resources.get(&seen.path) {
+        Some(_) if seen.method == "POST" => answer(204, &[], ""),
+        Some(resource) => json_answer(resource),
+        None if seen.path == system => json_answer(&json!({
+            "PowerState": "On", "Storage": link("/all"), "Links": {"ManagedBy": [link("/manager")]},
+        })),
+        None => bmc.answer(seen),
+    })
+    .await
+}
+
+fn link(path: &str) -> Value {
+    json!({"@odata.id": path})
+}
+
+#[tokio::test]
+async fn a_task_is_done_only_if_the_bmc_says_so() {
+    use TaskState::{Done, Failed, Gone, Running, Waiting};
+    let quoted = json!([{"Message": "Cannot get 'http://conductor/node/secret/firmware/a.bin'."}]);
+    for (path, status, body, state) in [
+        (
+            "/Tasks/1",
+            200,
+            json!({"TaskState": "Completed"}),
+            Some(Done),
+        ),
+        (
+            "/Tasks/1",
+            200,
+            json!({"TaskState": "Completed", "TaskStatus": "Critical"}),
+            Some(Failed),
+        ),
+        (
+            "/Tasks/1",
+            200,
+            json!({"TaskState": "Exception", "Messages": quoted}),
+            Some(Failed),
+        ),
+        (
+            "/Tasks/1",
+            200,
+            json!({"TaskState": "Verifying"}),
+            Some(Running),
+        ),
+        (
+            "/Jobs/1",
+            200,
+            json!({"JobState": "Scheduled"}),
+            Some(Waiting),
+        ),
+        ("/Tasks/1", 200, json!({}), None),
+        ("/Tasks/1", 404, json!({}), Some(Gone)),
+        ("/TaskMonitors/1", 202, json!({}), Some(Running)),
+        ("/TaskMonitors/1", 200, json!({}), Some(Done)),
+        ("/TaskMonitors/1", 200, json!("starting"), None),
+    ] {
+        let (bmc, text) = (FakeBmc::new(), body.to_string());
+        let server = Server::plain(move |seen| {
+            if seen.path == path {
+                answer(status, &[], &text)
+            } else {
+                bmc.answer(seen)
+            }
+        })
+        .await;
+        let told = client()
+            .call_once(
+                &target(&server.origin, json!({})),
+                Call::ReadTask(path.into()),
+            )
+            .await;
+        assert!(!format!("{told:?}").contains("secret"), "{told:?}");
+        let found = match told {
+            Ok(Answer::Task(task)) => Some(task.state),
+            _ => None,
+        };
+        assert_eq!(found, state, "{path} {status} {body}");
+    }
+}
+
+#[tokio::test]
+async fn storage_is_read_completely_or_not_at_all() {
+    let mut resources = json!({
+        "/all": {"Members": [link("/raid")]},
+        "/raid": {"Controllers": link("/controllers"), "Volumes": link("/volumes"), "Drives": [link("/used/"), link("/foreign")]},
+        "/controllers": {"Members": [link("/controller")]},
+        "/controller": {"SupportedRAIDTypes": ["RAID0"]},
+        "/used/": {"CapacityBytes": 1},
+        "/foreign": {"CapacityBytes": 1, "Oem": {"Dell": {"DellPhysicalDisk": {"RaidStatus": "Foreign"}}}},
+        "/volumes": {"Members": [link("/volume")]},
+    });
+    let read = async |resources: &Value| {
+        let server = serving(resources.clone()).await;
+        client()
+            .call_once(&target(&server.origin, json!({})), Call::ReadStorage)
+            .await
+    };
+    read(&resources).await.expect_err("a volume is missing");
+    resources["/volume"] = json!({"RAIDType": "RAID0", "Links": {"Drives": [link("/used")]}});
+    let told = read(&resources).await;
+    let Ok(Answer::Storage(found)) = told else {
+        panic!("{told:?}")
+    };
+    assert_eq!(found[0].volumes[0].drives[0], found[0].drives[0].path);
+    assert_eq!(
+        found[0].drives[1].unfit.as_deref(),
+        Some("has a foreign configuration")
+    );
+}
+
+#[tokio::test]
+async fn the_job_queue_of_a_dell_is_cleared() {
+    let server = serving(json!({
+        "/manager": {"Links": {"Oem": {"Dell": {"DellJobService": link("/jobs")}}}},
+        "/jobs": {"Actions": {"#DellJobService.DeleteJobQueue": {"target": "/clear"}}},
+        "/clear": {},
+    }))
+    .await;
+    let told = client()
+        .call_once(
+            &target(&server.origin, json!({})),
+            start(Job::ClearJobQueue),
+        )
+        .await;
+    told.expect("accepted");
+    let last = server.take_seen().pop().expect("a request");
+    assert_eq!(
+        (&*last.path, &*last.body),
+        ("/clear", r#"{"JobID":"JID_CLEARALL"}"#)
+    );
+}

@@ -1,0 +1,99 @@
+//! Firmware for BMCs. It is fetched like a kernel, so the rules for images say from where. A BMC gets the bytes that were checked,
+//! or nothing.
+
+use super::{Files, Refusal, StoredReader};
+use crate::background;
+use crate::boot::{BootError, BootFile};
+use crate::image::ImageError;
+use crate::store::Stored;
+use baton_model::machine::{AgentFailure, FirmwareFile, FirmwareSource};
+use data_encoding::HEXLOWER;
+use hyper::StatusCode;
+use sha2::Digest;
+use std::io::{self, Read as _};
+use std::sync::Arc;
+
+fn digest<D: Digest>(stored: Arc<Stored>) -> io::Result<String> {
+    let mut file = StoredReader {
+        stored,
+        position: 0,
+    };
+    let (mut digest, mut piece) = (D::new(), vec![0; 256 << 10]);
+    loop {
+        match file.read(&mut piece)? {
+            0 => return Ok(HEXLOWER.encode(&digest.finalize())),
+            count => digest.update(&piece[..count]),
+        }
+    }
+}
+
+/// The checksum that has so many digits.
+async fn checksum(stored: Arc<Stored>, digits: usize) -> Result<String, String> {
+    let make = match digits {
+        40 => digest::<sha1::Sha1>,
+        128 => digest::<sha2::Sha512>,
+        _ => return Ok(stored.label().sha256.to_string()),
+    };
+    let made = background::run(move || make(stored)).await;
+    made.map_err(|error| error.to_string())?
+        .map_err(|error| error.to_string())
+}
+
+impl Files {
+    async fn fetch_firmware(&self, url: &str) -> Result<Arc<Stored>, AgentFailure> {
+        let file = BootFile::parse(url)
+            .map_err(|why| AgentFailure::never(format!("url of the firmware: {why}")))?;
+        self.boots.file(&file).await.map_err(|error| AgentFailure {
+            text: error.to_string().into(),
+            is_final: match error {
+                BootError::Web(error) => !ImageError::Web(error).is_passing(),
+                _ => true,
+            },
+        })
+    }
+
+    /// Fetches firmware and checks it.
+    pub(crate) async fn prepare_firmware(
+        &self,
+        source: &FirmwareSource,
+    ) -> Result<FirmwareFile, AgentFailure> {
+        let stored = self.fetch_firmware(&source.url).await?;
+        if let Some(expected) = &source.checksum {
+            let found = checksum(Arc::clone(&stored), expected.len())
+                .await
+                .map_err(AgentFailure::never)?;
+            if !found.eq_ignore_ascii_case(expected) {
+                return Err(AgentFailure::never(format!(
+                    "the firmware file does not have the checksum {expected}"
+                )));
+            }
+        }
+        let label = stored.label();
+        Ok(FirmwareFile {
+            stored_as: label.key.clone(),
+            sha256: label.sha256.clone(),
+        })
+    }
+
+    /// Firmware that this conductor or another one has checked.
+    pub(super) async fn firmware(
+        &self,
+        source: &FirmwareSource,
+        file: &FirmwareFile,
+    ) -> Result<Arc<Stored>, Refusal> {
+        let is_right = |stored: &Arc<Stored>| stored.label().sha256 == file.sha256;
+        let kept = self
+            .images
+            .find(&file.stored_as)
+            .map(|image| image.stored());
+        if let Some(stored) = kept.filter(is_right) {
+            return Ok(stored);
+        }
+        let why = match self.fetch_firmware(&source.url).await {
+            Ok(stored) if is_right(&stored) => return Ok(stored),
+            Ok(_) => "the firmware file has changed since it was checked".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(Refusal(StatusCode::BAD_GATEWAY, why))
+    }
+}

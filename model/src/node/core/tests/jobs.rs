@@ -1,0 +1,247 @@
+//! Jobs of the BMC: sent once, never interrupted, and done only when the machine shows it.
+
+use super::deployment::object;
+use super::*;
+use crate::machine::{Drive, Job, TaskState, Volume};
+use crate::node::jobs::layout;
+use serde_json::{Value, json};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const FLASH: &str = "update firmware";
+
+fn machine() -> World {
+    let mut world = World::deployable(|node| {
+        node.provision_state = ProvisionState::Manageable;
+        node.interfaces.firmware = "redfish".into();
+        node.interfaces.raid = "redfish".into();
+    });
+    world.state.raise_level(2);
+    world.has_bios("1");
+    world
+}
+
+fn update() -> Value {
+    let settings = json!([{"component": "bios", "url": "http://files.example/bios.exe"}]);
+    json!({"interface": "firmware", "step": "update", "args": {"settings": settings}})
+}
+
+impl World {
+    fn has_bios(&mut self, version: &str) {
+        self.findings.firmware = Some(object(json!({"bios": {"current_version": version}})));
+    }
+
+    fn task_is(&mut self, state: TaskState, wants_restart: bool) {
+        self.task = Some(Task {
+            state,
+            wants_restart,
+            words: "its words".into(),
+        });
+    }
+
+    fn cleans_by(&mut self, step: &Value) {
+        assert_eq!(
+            self.verb(Verb::Clean, json!({"clean_steps": [step]})),
+            Ok(NodeAnswer::Accepted)
+        );
+        self.advance(MINUTE);
+    }
+
+    /// Time passes, with a takeover before and in it.
+    fn changes_hands(&mut self) {
+        for _ in 0..2 {
+            self.rebuild();
+            self.advance(MINUTE * 3);
+        }
+    }
+}
+
+#[test]
+fn nothing_cuts_the_power_while_firmware_is_written() {
+    let mut world = machine();
+    world.task_is(TaskState::Waiting, false);
+    world.cleans_by(&update());
+    world.task_is(TaskState::Running, true);
+    world.refused(Verb::Abort, json!({}));
+    world.refused(Verb::Delete, json!({}));
+    world.power(99, PowerRequest::Off);
+    world.advance(MINUTE * 60);
+    world.changes_hands();
+    assert_eq!(world.operations(), [FLASH]);
+    world.task_is(TaskState::Done, false);
+    world.changes_hands();
+    assert_eq!(
+        world.state(),
+        ProvisionState::Cleaning,
+        "the version is the old one"
+    );
+    world.has_bios("2");
+    world.advance(MINUTE);
+    assert_eq!(world.state(), ProvisionState::Manageable);
+    assert_eq!(world.operations(), [FLASH, "power off", "power on"]);
+    assert!(world.record().driver_internal_info.is_empty());
+}
+
+#[test]
+fn a_task_that_waits_for_a_restart_gets_only_one() {
+    let mut world = machine();
+    world.task_is(TaskState::Waiting, true);
+    world.cleans_by(&update());
+    world.changes_hands();
+    world.task_is(TaskState::Failed, false);
+    world.advance(MINUTE * 5);
+    assert_eq!(world.operations(), [FLASH, "power off", "power on"]);
+    assert!(world.last_error().ends_with("failed: its words"));
+    assert!(world.record().maintenance);
+}
+
+#[test]
+fn a_job_whose_answer_is_lost_is_not_sent_again() {
+    let keys = json!({"interface": "management", "step": "clear_secure_boot_keys"});
+    for (step, version, fails) in [
+        (update(), "2", false),
+        (update(), "1", true),
+        (keys, "1", true),
+    ] {
+        let mut world = machine();
+        world.takes.push_back(dead().map(drop));
+        world.cleans_by(&step);
+        world.has_bios(version);
+        world.advance(MINUTE * 125);
+        assert_eq!(world.acted.len(), 1);
+        assert_eq!(world.state() == ProvisionState::Manageable, !fails);
+        assert_eq!(world.last_error().contains("does not send it twice"), fails);
+    }
+}
+
+#[test]
+fn the_next_conductor_does_not_send_what_the_lock_has_announced() {
+    let mut world = machine();
+    let busy = BmcError::Busy {
+        bmc: "bmc".into(),
+        reason: "later".into(),
+        retry_after: None,
+    };
+    world.takes = vec![Err(ReadError::Bmc(busy)); 100].into();
+    world.cleans_by(&update());
+    world.acted.clear();
+    world.changes_hands();
+    assert_eq!(
+        (world.state(), world.acted),
+        (ProvisionState::Cleaning, Vec::new())
+    );
+}
+
+#[test]
+fn wrong_arguments_are_refused_at_once() {
+    for (key, value, words) in [
+        ("url", json!("ftp://files.example/a"), "begins with"),
+        ("component", json!("fan"), "components"),
+        ("checksum", json!("abc"), "SHA-256"),
+        ("checksun", json!("abc"), "'checksun'"),
+        ("wait", json!(u64::MAX), "3600"),
+    ] {
+        let mut step = update();
+        step["args"]["settings"][0][key] = value;
+        let text = machine()
+            .refused(Verb::Clean, json!({"clean_steps": [step]}))
+            .text;
+        assert!(text.contains(words), "{text}");
+    }
+}
+
+/// Disks of 100 GiB: 0 and 1 are in a volume, 2 is foreign, 3 to 6 are free.
+fn controller() -> Controller {
+    let drive = |number: u8| Drive {
+        id: number.to_string().into(),
+        path: number.to_string().into(),
+        bytes: 100 << 30,
+        unfit: (number == 2).then(|| "is foreign".into()),
+        ..Drive::default()
+    };
+    Controller {
+        id: "c".into(),
+        types: ["None", "RAID1", "RAID5"].map(Into::into).into(),
+        drives: (0..7).map(drive).collect(),
+        volumes: vec![Volume {
+            drives: vec!["0".into(), "1".into()],
+            ..Volume::default()
+        }],
+        ..Controller::default()
+    }
+}
+
+#[test]
+fn only_manual_cleaning_deletes_hardware_raid() {
+    let step = json!({"interface": "raid", "step": "delete_configuration", "priority": 50});
+    let mut world = machine();
+    world.storage = vec![controller()];
+    world.agent.offers = vec![step.clone()];
+    world.knobs.automated_clean = true;
+    world.verb(Verb::Provide, json!({})).expect("accepted");
+    world.advance(Duration::from_secs(5));
+    world.agent_calls();
+    world.advance(MINUTE * 60);
+    assert_eq!(world.state(), ProvisionState::Available);
+    assert!(!world.operations().contains(&"delete volume"));
+    assert!(
+        world
+            .agent
+            .done
+            .iter()
+            .any(|done| done == "raid.delete_configuration")
+    );
+    world.verb(Verb::Manage, json!({})).expect("accepted");
+    world.cleans_by(&step);
+    assert!(world.operations().contains(&"delete volume"));
+}
+
+#[test]
+fn volumes_are_made_of_free_disks_only() {
+    let disk = |level: &str, size: Value| json!({"raid_level": level, "size_gb": size});
+    let shared =
+        |size: Value| json!({"raid_level": "1", "size_gb": size, "share_physical_disks": true});
+    let named = |ids: [&str; 2]| json!({"raid_level": "1", "size_gb": 1, "controller": "c", "physical_disks": ids});
+    let world = machine();
+    for (disks, deletes, expected) in [
+        (
+            vec![disk("1", 50.into()), disk("JBOD", "MAX".into())],
+            false,
+            "[34 5]",
+        ),
+        (vec![disk("5", 250.into())], false, "[3456]"),
+        (vec![disk("5", "MAX".into())], true, "[delete volume 013]"),
+        (
+            vec![shared("MAX".into()), shared(60.into())],
+            false,
+            "[34 34]",
+        ),
+        (vec![shared(60.into()), shared(60.into())], false, "[34 56]"),
+        (
+            vec![disk("1", 1.into()), named(["3", "6"])],
+            false,
+            "[36 45]",
+        ),
+        (vec![named(["1", "3"])], false, "is in a volume"),
+        (vec![named(["2", "3"])], true, "is foreign"),
+        (vec![named(["3", "3"])], true, "no disks fit"),
+        (vec![disk("6", 1.into())], true, "no disks fit"),
+        (vec![disk("1", 101.into())], true, "no disks fit"),
+        (vec![disk("1", u64::MAX.into())], true, "size_gb is"),
+        (vec![], true, "needs 1 to"),
+    ] {
+        let args = json!({"raid_config": {"logical_disks": disks}, "create_nonroot_volumes": true, "delete_existing": deletes});
+        let wanted = layout::wanted(
+            world.record(),
+            &json!({"step": "apply_configuration", "args": args}),
+        );
+        let short = |job: &Job| match job {
+            Job::CreateVolume(new) => new.drives.concat(),
+            other => other.operation().to_owned(),
+        };
+        let told = match wanted.and_then(|wanted| wanted.jobs(&[controller()])) {
+            Ok(jobs) => format!("[{}]", jobs.iter().map(short).collect::<Vec<_>>().join(" ")),
+            Err(why) => why,
+        };
+        assert!(told.contains(expected), "{args}: {told}");
+    }
+}

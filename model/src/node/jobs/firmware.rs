@@ -1,0 +1,136 @@
+//! The arguments of firmware steps (Ironic `redfish/firmware_utils.py`), and how an update shows in the versions.
+
+use crate::json::Json;
+use crate::machine::{Findings, FirmwareSource};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Files in one step. A server has about a dozen parts with firmware.
+const FILES_MAX: usize = 32;
+/// Longest `wait`: several times what a server needs to start.
+const WAIT_S_MAX: u64 = 3600;
+/// Longest file name that a BMC is told. Some take 255 characters for the whole address.
+const NAME_MAX: usize = 100;
+
+/// Versions by component.
+pub(in crate::node) type Versions = BTreeMap<String, String>;
+
+/// One file of a step.
+#[derive(Clone, Serialize, Deserialize)]
+pub(in crate::node) struct Update {
+    #[serde(flatten)]
+    pub(in crate::node) source: FirmwareSource,
+    component: Option<Box<str>>,
+    /// Seconds to let pass after its task.
+    pub(in crate::node) wait: Option<u64>,
+}
+
+/// The files of a step. The error follows the name of the step.
+pub(in crate::node) fn wanted(step: &Value) -> Result<Vec<Update>, String> {
+    let (key, needed) = if step["interface"] == "firmware" {
+        ("settings", "component")
+    } else {
+        ("firmware_images", "checksum")
+    };
+    let shape =
+        || format!("needs args.{key}, a list of 1 to {FILES_MAX} objects with url and {needed}.");
+    let list = step["args"][key].as_array();
+    let list = list.filter(|list| (1..=FILES_MAX).contains(&list.len()));
+    let read = |item: &Value| {
+        let given = item.as_object().filter(|_| item[needed].is_string());
+        let known = ["url", "component", "checksum", "wait", "source"];
+        if let Some(other) = given
+            .ok_or_else(shape)?
+            .keys()
+            .find(|key| !known.contains(&key.as_str()))
+        {
+            return Err(format!("does not know '{other:.40}' in args.{key}."));
+        }
+        let update = Update::deserialize(item).map_err(|_| shape())?;
+        update.check()?;
+        Ok(update)
+    };
+    list.ok_or_else(shape)?.iter().map(read).collect()
+}
+
+/// The versions that a BMC has told.
+pub(in crate::node) fn versions(found: &Findings) -> Versions {
+    let components = found.firmware.iter().flat_map(Json::to_map);
+    components
+        .filter_map(|(name, known)| Some((name, known["current_version"].as_str()?.to_owned())))
+        .collect()
+}
+
+impl Update {
+    fn check(&self) -> Result<(), String> {
+        let is_checksum = |text: &str| {
+            matches!(text.len(), 40 | 64 | 128) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+        };
+        let is_component = |name: &str| matches!(name, "bios" | "bmc") || name.starts_with("nic:");
+        if !matches!(
+            self.source.url.split_once("://"),
+            Some(("http" | "https" | "file", _))
+        ) {
+            Err("needs a url that begins with http://, https:// or file://.".to_owned())
+        } else if !self.source.checksum.as_deref().is_none_or(is_checksum) {
+            Err("needs a SHA-1, SHA-256 or SHA-512 checksum.".to_owned())
+        } else if !self.component.as_deref().is_none_or(is_component) {
+            Err("knows the components bios, bmc and nic:ID.".to_owned())
+        } else if self
+            .wait
+            .is_some_and(|wait| !(1..=WAIT_S_MAX).contains(&wait))
+        {
+            Err(format!("may wait between 1 and {WAIT_S_MAX} seconds."))
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(in crate::node) fn is_for_bmc(&self) -> bool {
+        self.component.as_deref() == Some("bmc")
+    }
+
+    /// The name of the file. BMCs tell the kind of firmware by its ending.
+    pub(in crate::node) fn name(&self) -> String {
+        let path = self.source.url.split(['?', '#']).next().unwrap_or_default();
+        let mut name = path
+            .split('/')
+            .skip(3)
+            .last()
+            .unwrap_or_default()
+            .to_owned();
+        name.retain(|c| c.is_ascii_alphanumeric() || ".-_".contains(c));
+        match name[name.len().saturating_sub(NAME_MAX)..].trim_start_matches('.') {
+            "" => "firmware.bin".to_owned(),
+            name => name.to_owned(),
+        }
+    }
+
+    /// Its component with the version before it, if the BMC tells that.
+    pub(in crate::node) fn former<'a>(
+        &self,
+        before: &'a Versions,
+    ) -> Option<(&'a String, &'a String)> {
+        before.get_key_value(self.component.as_deref()?)
+    }
+
+    /// Whether it is installed. `is_confirmed`: its task has succeeded.
+    pub(in crate::node) fn shows(
+        &self,
+        before: &Versions,
+        now: &Versions,
+        is_confirmed: bool,
+    ) -> Result<(), String> {
+        let has_changed =
+            |(name, old): (&String, &String)| now.get(name).is_some_and(|new| new != old);
+        match self.former(before) {
+            Some(former) if has_changed(former) => Ok(()),
+            Some((name, old)) => Err(format!("{name} still has version {old}")),
+            None if is_confirmed || self.component.is_none() && before.iter().any(has_changed) => {
+                Ok(())
+            }
+            None => Err(format!("nothing shows that {} is installed", self.name())),
+        }
+    }
+}

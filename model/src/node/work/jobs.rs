@@ -1,0 +1,377 @@
+//! Steps that consist of jobs of the BMC: firmware, RAID, keys. Each job goes through the stages of [`Stage`], and each stage is
+//! in the record before it begins (ADR 33).
+//!
+//! - A job that the lock has announced is not sent again. If its answer is lost, only its result can end it.
+//! - The machine is switched off at most once for a job, and only when the BMC says that the job is done or waits for that.
+//! - The node stays locked in a working state, where power sync, abort and undeploy cannot reach it.
+
+use super::{Next, NodeView, Step, plan};
+use crate::command::NodeChange;
+use crate::machine::{AgentCall, Answer, BmcCommand, Call, Controller, Flow, Job, Task, TaskState};
+use crate::node::bios;
+use crate::node::jobs::firmware::{self, Update};
+use crate::node::jobs::{self, Current, JobStep, Jobs, Planned, Stage, layout, volumes};
+use crate::node::power::{PowerCause, PowerRequest, PowerState};
+use crate::node::steps::{self, Kind, Progress};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// How long a job may run: Ironic's `firmware_update_overall_timeout`.
+const JOB_LIMIT: Duration = Duration::from_secs(7200);
+/// How long the result of a finished job may take to show. Some machines write firmware while they start, and start three times.
+const RESULT_LIMIT: Duration = Duration::from_secs(1800);
+/// How long a download may take, or a machine that starts until its BMC sees the RAID controllers.
+const READY_LIMIT: Duration = Duration::from_secs(600);
+/// How long a machine is left alone after firmware whose version cannot be read: Ironic's `firmware_update_reboot_delay`.
+const BLIND_WAIT: Duration = Duration::from_secs(300);
+/// A BMC that was told to restart goes on answering for up to half of this.
+const BMC_STOPS: Duration = Duration::from_secs(60);
+/// How long a busy BMC is told to switch off for a task. One that was waiting longer ago may be writing by now.
+const TASK_AGE_MAX: Duration = Duration::from_secs(15);
+
+const fn poll(call: Call, limit: Duration) -> Step {
+    Step::Ask {
+        call,
+        limit,
+        patient: true,
+    }
+}
+
+fn fetch(update: &Update) -> Step {
+    poll(
+        Call::Agent(AgentCall::PrepareFirmware(update.source.clone())),
+        READY_LIMIT,
+    )
+}
+
+/// The running step, as the record has it.
+pub(super) struct Run<'a> {
+    view: NodeView<'a>,
+    flow: Flow,
+    kind: JobStep,
+    step: Value,
+    jobs: Jobs,
+}
+
+impl<'a> Run<'a> {
+    /// `None` if the running step is of another kind.
+    pub(super) fn of(view: NodeView<'a>, flow: Flow) -> Option<Self> {
+        let step = Progress::of(view.node, flow).running()?.clone();
+        let Kind::Jobs(kind) = steps::kind(view.node, flow, &step)? else {
+            return None;
+        };
+        let jobs = Jobs::of(&step).and_then(Result::ok).unwrap_or_default();
+        Some(Self {
+            view,
+            flow,
+            kind,
+            step,
+            jobs,
+        })
+    }
+
+    /// What the present stage does; `None` when all jobs are done.
+    pub(super) fn begin(self) -> Option<Next> {
+        let next = match Jobs::of(&self.step) {
+            None => self.prepare(),
+            Some(Ok(mut jobs)) => self.stage(&jobs.left.pop_front()?),
+            Some(Err(_)) => Err("the record of its progress cannot be read".to_owned()),
+        };
+        Some(next.unwrap_or_else(Next::Fail))
+    }
+
+    /// What has to be known before the first job.
+    fn prepare(self) -> Result<Next, String> {
+        Ok(match self.kind {
+            JobStep::Firmware => {
+                self.files_url()?;
+                // A wrong last file must not leave the machine half updated.
+                Next::Do(firmware::wanted(&self.step)?.iter().map(fetch).collect())
+            }
+            // Controllers have no power while the machine is off.
+            JobStep::Raid => {
+                let mut all = self.power(PowerRequest::On)?;
+                all.push(poll(Call::ReadStorage, READY_LIMIT));
+                Next::Do(all)
+            }
+            JobStep::Fixed(jobs) => {
+                self.planned(jobs.iter().cloned().map(Planned::Job), Vec::new())
+            }
+        })
+    }
+
+    fn stage(self, first: &Planned) -> Result<Next, String> {
+        let current = &self.jobs.current;
+        let steps = match (current.stage, first) {
+            (Stage::Fetch, Planned::Update(update)) => vec![fetch(update)],
+            (Stage::Fetch | Stage::Look, _) => vec![poll(Call::ReadFirmware, READY_LIMIT)],
+            (Stage::Send, _) if self.is_announced() => return Ok(self.enter(Stage::Verify)),
+            (Stage::Send, _) => {
+                let job = Box::new((current.id, self.job(first)?));
+                vec![Step::Send(BmcCommand::Job(job))]
+            }
+            (Stage::Watch, _) => match current
+                .receipt
+                .as_ref()
+                .and_then(|receipt| receipt.task.clone())
+            {
+                Some(task) => vec![poll(Call::ReadTask(task), JOB_LIMIT)],
+                None if self.awaits_restart() => self.power(PowerRequest::Off)?,
+                None => return Ok(self.enter(Stage::Verify)),
+            },
+            (Stage::Start, _) => self.power(PowerRequest::On)?,
+            (Stage::Verify, _) => self.verify(first)?,
+        };
+        Ok(Next::Do(steps))
+    }
+
+    /// How long a busy BMC is tried, if less than usual.
+    pub(super) fn patience(&self) -> Option<Duration> {
+        (self.jobs.current.stage == Stage::Watch).then_some(TASK_AGE_MAX)
+    }
+
+    fn is_announced(&self) -> bool {
+        let announced = self.view.announced().map(|write| &write.command);
+        matches!(announced, Some(BmcCommand::Job(numbered)) if numbered.0 == self.jobs.current.id)
+    }
+
+    fn awaits_restart(&self) -> bool {
+        let current = &self.jobs.current;
+        !current.was_restarted
+            && current
+                .receipt
+                .as_ref()
+                .is_some_and(|receipt| receipt.at_restart)
+    }
+
+    fn files_url(&self) -> Result<&str, &'static str> {
+        let url = self.view.context.knobs.files_url.as_deref();
+        url.ok_or("BMCs cannot fetch files from this conductor; set `listen` in [deploy]")
+    }
+
+    fn job(&self, planned: &Planned) -> Result<Job, String> {
+        Ok(match planned {
+            Planned::Job(job) => job.clone(),
+            Planned::Update(update) => {
+                let (url, node, token) = (
+                    self.files_url()?,
+                    self.view.node.id,
+                    &self.jobs.current.token,
+                );
+                Job::Flash(format!("{url}/{node}/{token}/firmware/{}", update.name()).into())
+            }
+        })
+    }
+
+    fn power(&self, request: PowerRequest) -> Result<Vec<Step>, String> {
+        let steps = plan::plan(self.view.node, request, None, None, self.view.context.knobs);
+        steps.map_err(|refused| refused.text.into())
+    }
+
+    fn switched(&self, state: PowerState) -> Vec<NodeChange> {
+        vec![self.view.power(Some(state), PowerCause::Step)]
+    }
+
+    /// The steps that look for the result of a job.
+    fn verify(&self, first: &Planned) -> Result<Vec<Step>, String> {
+        let current = &self.jobs.current;
+        Ok(match first {
+            Planned::Update(update) => {
+                let blind = update
+                    .former(&current.before)
+                    .is_none()
+                    .then_some(BLIND_WAIT);
+                let wait = update.wait.map(Duration::from_secs).or(blind);
+                // It may still be written, and the lock protects it.
+                let limit = if current.is_confirmed {
+                    RESULT_LIMIT
+                } else {
+                    JOB_LIMIT
+                };
+                vec![
+                    Step::Settle(wait.unwrap_or_default()),
+                    poll(Call::ReadFirmware, limit),
+                ]
+            }
+            Planned::Job(Job::CreateVolume(_) | Job::DeleteVolume { .. }) => {
+                vec![poll(Call::ReadStorage, RESULT_LIMIT)]
+            }
+            Planned::Job(job) => match &current.receipt {
+                Some(_) if *job == Job::RestartBmc => vec![
+                    Step::Settle(BMC_STOPS),
+                    poll(Call::ReadFirmware, READY_LIMIT),
+                ],
+                Some(receipt) if current.is_confirmed || receipt.task.is_none() => Vec::new(),
+                _ => {
+                    let job = job.operation();
+                    return Err(format!(
+                        "it is not known whether the BMC has carried out `{job}`; baton does not send it twice"
+                    ));
+                }
+            },
+        })
+    }
+
+    /// What an answer means. An error says why the question is asked again.
+    pub(super) fn heard(mut self, answer: &Answer) -> Result<Next, String> {
+        let node = self.view.node;
+        let current = &mut self.jobs.current;
+        let doubt = match current.receipt {
+            None => "; the response to the command was lost, and baton does not send it twice",
+            Some(_) => "",
+        };
+        Ok(match (self.jobs.left.front(), answer) {
+            (None, Answer::Storage(found)) if found.iter().all(|one| one.drives.is_empty()) => {
+                return Err("the BMC shows no RAID controller with disks".to_owned());
+            }
+            (None, Answer::Storage(found)) => self.plan_volumes(found).unwrap_or_else(Next::Fail),
+            (Some(_), Answer::FirmwareFile(file)) => {
+                current.file = Some(file.clone());
+                self.enter(Stage::Look)
+            }
+            (Some(_), Answer::Firmware(found)) if current.stage == Stage::Look => {
+                current.before = firmware::versions(found);
+                self.enter(Stage::Send)
+            }
+            (Some(_), Answer::Task(task)) => self.watched(task)?,
+            (Some(Planned::Update(update)), Answer::Firmware(found)) => {
+                let shows = update.shows(
+                    &current.before,
+                    &firmware::versions(found),
+                    current.is_confirmed,
+                );
+                shows.map_err(|why| why + doubt)?;
+                self.finished(bios::findings(node, found.clone()).collect())
+            }
+            (Some(Planned::Job(job)), Answer::Storage(found)) => {
+                let root =
+                    volumes::shows(job, &self.jobs.volumes, found).map_err(|why| why + doubt)?;
+                self.jobs.volumes = volumes::paths(found);
+                self.finished(volumes::record(node, found, root))
+            }
+            _ => Next::GoOn,
+        })
+    }
+
+    fn plan_volumes(mut self, found: &[Controller]) -> Result<Next, String> {
+        let jobs = layout::wanted(self.view.node, &self.step)?.jobs(found)?;
+        self.jobs.volumes = volumes::paths(found);
+        let mut changes = self.switched(PowerState::On);
+        changes.extend(volumes::record(self.view.node, found, None));
+        Ok(self.planned(jobs.into_iter().map(Planned::Job), changes))
+    }
+
+    fn watched(mut self, task: &Task) -> Result<Next, String> {
+        let update = match self.jobs.left.front() {
+            Some(Planned::Update(update)) => Some(update),
+            _ => None,
+        };
+        let activates =
+            !self.jobs.current.was_restarted && update.is_some_and(|update| !update.is_for_bmc());
+        let wait = match task.state {
+            TaskState::Waiting if self.awaits_restart() || activates && task.wants_restart => None,
+            TaskState::Done if self.awaits_restart() || activates => {
+                update.and_then(|update| update.wait)
+            }
+            TaskState::Waiting | TaskState::Running => {
+                return Err(format!(
+                    "the task of the BMC is not finished: {}",
+                    task.words
+                ));
+            }
+            TaskState::Failed => {
+                return Ok(Next::Fail(format!(
+                    "the task of the BMC failed: {}",
+                    task.words
+                )));
+            }
+            TaskState::Done | TaskState::Gone => {
+                self.jobs.current.is_confirmed = task.state == TaskState::Done;
+                return Ok(self.enter(Stage::Verify));
+            }
+        };
+        // This is no stage of its own: the next conductor reads the task again before it switches the machine off.
+        let mut all = vec![Step::Settle(Duration::from_secs(wait.unwrap_or_default()))];
+        all.extend(self.power(PowerRequest::Off)?);
+        Ok(Next::Do(all))
+    }
+
+    /// What follows when the steps of a stage are done.
+    pub(super) fn end(mut self, told: Option<Answer>) -> Next {
+        let Some(first) = self.jobs.left.front() else {
+            // All files are as they should be.
+            return match firmware::wanted(&self.step) {
+                Ok(updates) => self.planned(updates.into_iter().map(Planned::Update), Vec::new()),
+                Err(why) => Next::Fail(why),
+            };
+        };
+        let current = &mut self.jobs.current;
+        match (current.stage, told) {
+            (Stage::Send, Some(Answer::Receipt(receipt))) => {
+                current.receipt = Some(receipt);
+                self.enter(Stage::Watch)
+            }
+            (Stage::Send, _) => self.enter(Stage::Verify),
+            (Stage::Watch, told) => {
+                current.is_confirmed =
+                    matches!(told, Some(Answer::Task(task)) if task.state == TaskState::Done);
+                (current.stage, current.was_restarted) = (Stage::Start, true);
+                if steps::needs_agent_again(self.view.node, self.flow) {
+                    self.step["reboot_requested"] = true.into();
+                }
+                let off = self.switched(PowerState::Off);
+                self.note(off)
+            }
+            (Stage::Start, _) => {
+                current.stage = if current.is_confirmed {
+                    Stage::Verify
+                } else {
+                    Stage::Watch
+                };
+                let on = self.switched(PowerState::On);
+                self.note(on)
+            }
+            (Stage::Verify, _) if matches!(first, Planned::Job(_)) => self.finished(Vec::new()),
+            (Stage::Fetch | Stage::Look | Stage::Verify, _) => {
+                Next::Fail("Internal error: unexpected answer".to_owned())
+            }
+        }
+    }
+
+    // --- The record -------------------------------------------------------------------------------
+
+    fn planned(mut self, jobs: impl Iterator<Item = Planned>, changes: Vec<NodeChange>) -> Next {
+        self.jobs.left = jobs.collect();
+        self.next_job(changes)
+    }
+
+    fn finished(mut self, changes: Vec<NodeChange>) -> Next {
+        self.jobs.left.pop_front();
+        self.next_job(changes)
+    }
+
+    fn next_job(mut self, changes: Vec<NodeChange>) -> Next {
+        let [high, low, ..] = self.view.context.chance;
+        self.jobs.current = Current {
+            stage: match self.jobs.left.front() {
+                Some(Planned::Update(_)) => Stage::Fetch,
+                _ => Stage::Send,
+            },
+            id: self.view.node.revision.0,
+            token: format!("{high:016x}{low:016x}").into(),
+            ..Current::default()
+        };
+        self.note(changes)
+    }
+
+    fn enter(mut self, stage: Stage) -> Next {
+        self.jobs.current.stage = stage;
+        self.note(Vec::new())
+    }
+
+    fn note(mut self, mut changes: Vec<NodeChange>) -> Next {
+        self.step[jobs::KEY] = json!(self.jobs);
+        changes.extend(Progress::of(self.view.node, self.flow).replace_running(self.step));
+        Next::Note(changes)
+    }
+}
