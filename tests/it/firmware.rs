@@ -168,8 +168,8 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
         .expect("a UUID")
         .to_owned();
     let (api, path) = (dev.api(machine.other), format!("/v1/nodes/{name}/vmedia"));
-    let image = |secret| format!("http://{secret}@127.0.0.1:{api}/{id}/{secret}/boot.iso?{secret}");
-    let medium = json!({"device_type": "cdrom", "image_url": image("secret")});
+    let image = |secret| format!("http://{secret}@127.0.0.1:{api}/{id}/{secret}/boot.iso");
+    let medium = json!({"device_type": "cdrom", "image_url": image("secret") + "?signature"});
     exchange(api, "POST", &path, &medium.to_string());
     let drives = get(api, &path).expect("the drives");
     let full = drives
