@@ -224,27 +224,11 @@ impl Agents for Deployments {
             .spawn(async move { inner.call(&node, call).await });
         Box::pin(async move {
             work.await.unwrap_or_else(|error| {
-                Err(later(format!(
+                Err(AgentFailure::later(format!(
                     "Internal error: {error}; see the log of the conductor"
                 )))
             })
         })
-    }
-}
-
-/// Another attempt may succeed.
-fn later(text: impl Into<Box<str>>) -> AgentFailure {
-    AgentFailure {
-        text: text.into(),
-        is_final: false,
-    }
-}
-
-/// Another attempt would end the same way.
-fn never(text: impl Into<Box<str>>) -> AgentFailure {
-    AgentFailure {
-        text: text.into(),
-        is_final: true,
     }
 }
 
@@ -264,9 +248,13 @@ impl Inner {
         match call {
             AgentCall::PrepareImage => {
                 self.image(node).await?;
-                let drive = self.records.attempt(node).map_err(never)?.config_drive;
+                let drive = self
+                    .records
+                    .attempt(node)
+                    .map_err(AgentFailure::never)?
+                    .config_drive;
                 let stored = drive_keeper::check_stored(&self.drives, node.id, drive);
-                stored.await.map_err(never)?;
+                stored.await.map_err(AgentFailure::never)?;
                 Ok(Answer::Done)
             }
             AgentCall::ReadInventory => {
@@ -274,13 +262,14 @@ impl Inner {
                 let report = self.done(node, &command).await?;
                 let found = report
                     .inventory()
-                    .ok_or_else(|| later("the deploy agent sent no inventory"))?;
+                    .ok_or_else(|| AgentFailure::later("the deploy agent sent no inventory"))?;
                 Ok(Answer::Inventory(Box::new(found)))
             }
             AgentCall::Rescue => {
                 let info = node.instance_info.to_map();
                 let hash = info.get(HASHED_PASSWORD).and_then(Value::as_str);
-                let hash = hash.ok_or_else(|| never("the node has no rescue password"))?;
+                let hash =
+                    hash.ok_or_else(|| AgentFailure::never("the node has no rescue password"))?;
                 let command = Command::FinalizeRescue {
                     hashed_password: Secret::new(hash.into()),
                 };
@@ -307,8 +296,9 @@ impl Inner {
             AgentCall::FindVif(asked) => {
                 let (vif, tenant) = *asked;
                 let neutron = self.neutron.as_ref();
-                let neutron =
-                    neutron.ok_or_else(|| never("the conductor of this node has no [neutron]"))?;
+                let neutron = neutron.ok_or_else(|| {
+                    AgentFailure::never("the conductor of this node has no [neutron]")
+                })?;
                 let found = neutron.service.find_vif(vif, tenant).await;
                 found.map(Answer::PhysicalNetworks)
             }
@@ -323,7 +313,7 @@ impl Inner {
     ) -> Result<CommandReport, AgentFailure> {
         let report = self.client.run(&agent(node)?, command).await?;
         match &report.state {
-            CommandState::Failed(failure) => Err(never(format!(
+            CommandState::Failed(failure) => Err(AgentFailure::never(format!(
                 "the deploy agent could not do {command}: {failure}"
             ))),
             _ => Ok(report),
@@ -332,7 +322,7 @@ impl Inner {
 
     fn wish(&self, node: &NodeRecord) -> Result<ImageWish, AgentFailure> {
         let wish = ImageWish::read(node.id, &node.instance_info, &self.records.options.rules);
-        wish.map_err(|error| never(error.to_string()))
+        wish.map_err(|error| AgentFailure::never(error.to_string()))
     }
 
     async fn image(&self, node: &NodeRecord) -> Result<Image, AgentFailure> {
@@ -346,11 +336,11 @@ impl Inner {
 
 fn agent(node: &NodeRecord) -> Result<Agent, AgentFailure> {
     let ramdisk = Ramdisk::of(node);
-    let ramdisk = ramdisk.ok_or_else(|| never("the node has no ramdisk"))?;
+    let ramdisk = ramdisk.ok_or_else(|| AgentFailure::never("the node has no ramdisk"))?;
     let url = ramdisk.url.clone();
     Ok(Agent {
         node: node.id,
-        url: url.ok_or_else(|| later("the deploy agent has not called yet"))?,
+        url: url.ok_or_else(|| AgentFailure::later("the deploy agent has not called yet"))?,
         certificate: ramdisk.certificate.clone(),
         token: Secret::new(ramdisk.token().into()),
     })

@@ -1,8 +1,8 @@
 //! Steps that the deploy agent carries out. Its own list of commands tells which it has begun, so none runs twice, whoever asks.
 
-use super::{Inner, agent, later, never};
+use super::{Inner, agent};
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, CommandState, WriteImage};
-use crate::image::{ImageWish, machine_of};
+use crate::image::ImageWish;
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::json::Json;
@@ -116,7 +116,7 @@ impl Inner {
         };
         let report = self.client.run(&agent(node)?, &command).await?;
         let steps = report.steps(flow);
-        steps.ok_or_else(|| later("the deploy agent sent no list of steps"))
+        steps.ok_or_else(|| AgentFailure::later("the deploy agent sent no list of steps"))
     }
 
     /// Has the agent carry out its step of this number, unless it has begun it already.
@@ -134,7 +134,7 @@ impl Inner {
         let is_running = || Answer::Running(format!("the deploy agent to finish {name}").into());
         let report = match Move::of(&commands, number, &name) {
             Move::Forgotten => {
-                return Err(never(
+                return Err(AgentFailure::never(
                     "the machine was restarted while the deploy agent worked in it, so it is not known what was done",
                 ));
             }
@@ -151,7 +151,7 @@ impl Inner {
                     Ok(_) => Ok(is_running()),
                     // Its list of commands tells the next time.
                     Err(error) if error.is_unsure() || error.is_busy() => {
-                        Err(later(error.to_string()))
+                        Err(AgentFailure::later(error.to_string()))
                     }
                     Err(error) => Err(error.into()),
                 };
@@ -167,7 +167,7 @@ impl Inner {
                     "raid.create_configuration" | "raid.apply_configuration" => {
                         let made = result[format!("{}_result", flow.as_str())].as_object();
                         let made = made.filter(|made| !made.is_empty()).ok_or_else(|| {
-                            never("the deploy agent has made no RAID volumes; does the node have a target_raid_config?")
+                            AgentFailure::never("the deploy agent has made no RAID volumes; does the node have a target_raid_config?")
                         })?;
                         Ok(Answer::Raid(Json::from_map(made)))
                     }
@@ -178,9 +178,9 @@ impl Inner {
                 if self.records.options.collect != CollectLogs::Never {
                     self.save_logs(node, &agent).await;
                 }
-                Err(never(failure.to_string()))
+                Err(AgentFailure::never(failure.to_string()))
             }
-            CommandState::VersionMismatch => Err(never(
+            CommandState::VersionMismatch => Err(AgentFailure::never(
                 "the hardware managers of the deploy agent change each time it lists its steps",
             )),
         }
@@ -192,7 +192,7 @@ impl Inner {
             return Ok(step);
         }
         let image = self.image(node).await?;
-        let attempt = self.records.attempt(node).map_err(never)?;
+        let attempt = self.records.attempt(node).map_err(AgentFailure::never)?;
         let url = &self.records.options.files_url;
         let address = |item, image| format!("{url}{}", Files::path(&attempt, item, image)).into();
         let write = WriteImage {
@@ -234,7 +234,7 @@ impl Inner {
                     ""
                 };
                 let text = format!("Failed to install a bootloader: {failure}{hint}");
-                return Err(never(text));
+                return Err(AgentFailure::never(text));
             }
             Some(CommandState::Succeeded(_) | CommandState::VersionMismatch) => {}
         }
@@ -255,7 +255,9 @@ impl Inner {
         if node.instance_info.to_map().contains_key("root_gb") {
             let uuids = self.client.run(agent, &Command::GetPartitionUuids).await?;
             let uuids = uuids.partition_uuids().unwrap_or_default();
-            if let Some(command) = Command::boot_partitions(&uuids, mode).map_err(never)? {
+            if let Some(command) =
+                Command::boot_partitions(&uuids, mode).map_err(AgentFailure::never)?
+            {
                 return Ok(Some(command));
             }
         }
@@ -285,13 +287,13 @@ impl Inner {
         }
         if has_software_raid(node)
             && let ImageWish::Glance(image, _) = self.wish(node)?
-            && let Ok(found) = self.images.find_in_glance(&image, &machine_of(node)).await
+            && let Ok(found) = self.images.find_in_glance(&image, &node.tenant()).await
             && let Some(root) = found.root
         {
             return Ok(root);
         }
         if mode == BootMode::Bios {
-            return Err(never(
+            return Err(AgentFailure::never(
                 "BIOS cannot boot this software RAID, since its root file system is not known; set image_rootfs_uuid in \
                  instance_info, or rootfs_uuid at the image in Glance",
             ));

@@ -8,6 +8,7 @@ use super::format::ImageType;
 use super::spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
 use crate::net::escape;
 use crate::web::{Web, WebAddress, WebError, WebOptions};
+use baton_model::machine::Tenant;
 use baton_model::port::service::{Access, Service};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -93,14 +94,14 @@ impl Glance {
     pub(super) async fn find(
         &self,
         image: &GlanceImage,
-        machine_of: &[&str],
+        tenant: &Tenant,
     ) -> Result<Found, ImageError> {
         let access = self.access(None).await?;
-        match self.find_with(&access, image, machine_of).await {
+        match self.find_with(&access, image, tenant).await {
             // Tokens can end before their time.
             Err(error) if error.is_unauthorized() => {
                 let access = self.access(Some(access)).await?;
-                self.find_with(&access, image, machine_of).await
+                self.find_with(&access, image, tenant).await
             }
             found => found,
         }
@@ -110,7 +111,7 @@ impl Glance {
         &self,
         access: &Access,
         image: &GlanceImage,
-        machine_of: &[&str],
+        tenant: &Tenant,
     ) -> Result<Found, ImageError> {
         let refuse = |reason: String| ImageError::Glance {
             image: image.to_string().into(),
@@ -118,14 +119,14 @@ impl Glance {
         };
         let record: Record = match image {
             GlanceImage::Id(id) => self.read(access, &format!("/{id}")).await?,
-            GlanceImage::Name(name) => self.named(access, name, machine_of, refuse).await?,
+            GlanceImage::Name(name) => self.named(access, name, tenant, refuse).await?,
         };
         if *record.status != *"active" {
             return Err(refuse(format!("its status is {}", record.status)));
         }
         // Nodes without a project are changed by administrators and Nova only, who may use every image.
-        let is_free = machine_of.is_empty() || *record.visibility == *"community";
-        if !is_free && !self.is_for(access, &record, machine_of).await? {
+        let is_free = tenant.0.is_empty() || *record.visibility == *"community";
+        if !is_free && !self.is_for(access, &record, tenant).await? {
             return Err(refuse(
                 "it belongs to another project than the node; share it with the project of the node's owner or lessee, or make it \
                  public"
@@ -153,7 +154,7 @@ impl Glance {
         &self,
         access: &Access,
         name: &str,
-        machine_of: &[&str],
+        tenant: &Tenant,
         refuse: impl Fn(String) -> ImageError,
     ) -> Result<Record, ImageError> {
         let name = escape(name);
@@ -167,7 +168,7 @@ impl Glance {
         }
         let mut usable = Vec::new();
         for record in listing.images {
-            if self.is_for(access, &record, machine_of).await? {
+            if self.is_for(access, &record, tenant).await? {
                 usable.push(record);
             }
         }
@@ -215,14 +216,15 @@ impl Glance {
         &self,
         access: &Access,
         record: &Record,
-        machine_of: &[&str],
+        tenant: &Tenant,
     ) -> Result<bool, WebError> {
         if *record.visibility == *"public" {
             return Ok(true);
         }
         // What the project of the login has is there for all machines, as in Ironic (`service_utils.is_image_available`).
         let ours = access.project.as_deref();
-        let may = |project: &str| ours == Some(project) || machine_of.contains(&project);
+        let may =
+            |project: &str| ours == Some(project) || tenant.0.iter().any(|own| **own == *project);
         if record.owner.as_deref().is_some_and(may) {
             return Ok(true);
         }

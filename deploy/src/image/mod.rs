@@ -29,6 +29,7 @@ use crate::background;
 use crate::flight::Flights;
 use crate::store::{Coding, Store, Stored};
 use crate::web::{FETCHES_MAX, Web, WebAddress};
+use baton_model::machine::Tenant;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use data_encoding::HEXLOWER;
@@ -215,7 +216,7 @@ impl Images {
         match wish {
             ImageWish::Described(spec) => Ok((self.web.clone(), spec.clone())),
             ImageWish::Glance(image, image_type) => {
-                let found = self.find_in_glance(image, &machine_of(node)).await?;
+                let found = self.find_in_glance(image, &node.tenant()).await?;
                 let image_type = image_type.unwrap_or(found.spec.image_type);
                 Ok((
                     found.web,
@@ -253,13 +254,13 @@ impl Images {
     pub(crate) async fn find_in_glance(
         &self,
         image: &GlanceImage,
-        machine_of: &[&str],
+        tenant: &Tenant,
     ) -> Result<glance::Found, ImageError> {
         let glance = self.glance.as_ref().ok_or_else(|| ImageError::Glance {
             image: image.to_string().into(),
             reason: "baton has no login there; set [glance]".into(),
         })?;
-        glance.find(image, machine_of).await
+        glance.find(image, tenant).await
     }
 
     async fn prepare_described(&self, spec: &ImageSpec) -> Result<Image, ImageError> {
@@ -444,12 +445,6 @@ impl Images {
                 })
             })
     }
-}
-
-/// The projects whose members may change a node.
-pub(crate) fn machine_of(node: &NodeRecord) -> Vec<&str> {
-    let projects = [&node.owner, &node.lessee].into_iter();
-    projects.filter_map(Option::as_deref).collect()
 }
 
 /// An image in messages.

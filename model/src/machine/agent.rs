@@ -129,7 +129,7 @@ impl AgentFailure {
     }
 }
 
-/// For whom baton uses a port or a volume: the projects that it may belong to, or none if it may belong to any. baton's own login sees
+/// For whom baton uses an image, a port or a volume: the projects that it may belong to, or none if it may belong to any. baton's own login sees
 /// those of all projects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tenant(pub Vec<Box<str>>);
