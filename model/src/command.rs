@@ -11,7 +11,7 @@ use crate::ids::{
 use crate::json::Json;
 use crate::level::Since;
 #[cfg(feature = "next-version")]
-use crate::level::{NEXT, Since};
+use crate::level::NEXT;
 use crate::machine::{BootMode, FoundPort};
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::intent::{BmcWrite, Intent};

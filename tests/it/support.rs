@@ -42,7 +42,9 @@ impl Dev {
         };
         let mut child = Command::new(BATON)
             .args(["dev", "--nodes", &nodes.to_string(), "--data-dir"])
-            .arg(data)
+            // As people type it: from the directory above.
+            .arg(data.file_name().expect("a name"))
+            .current_dir(data.parent().expect("a directory above"))
             .args(port)
             .args(arguments)
             .stdout(Stdio::piped())

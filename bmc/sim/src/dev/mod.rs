@@ -105,7 +105,12 @@ impl DevArgs {
         stop: BoxFuture<'a, ()>,
     ) -> BoxFuture<'a, Result<(), Failure>> {
         Box::pin(async move {
-            let data = DataDir::open(self.data_dir.clone())?;
+            let data = DataDir::open(
+                self.data_dir
+                    .as_ref()
+                    .map(std::path::absolute)
+                    .transpose()?,
+            )?;
             say(&format!("data           {}", data.path.display()));
             let ca = data.path.join("bmc-ca.pem");
             let images = DevImages::write(&data.path)?;
