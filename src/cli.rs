@@ -1,6 +1,6 @@
 //! The command line: what can be asked of the binary, and who answers. An error goes to standard error with its causes.
 
-use crate::{aliases, cluster, output, run, simulators};
+use crate::{aliases, cluster, help, output, run, simulators};
 use anyhow::Context as _;
 use baton_api::{Case, Policy, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
@@ -25,7 +25,8 @@ const EXIT_STORE: u8 = 74;
 
 /// Manages bare-metal machines as a cluster of conductors, with the API of OpenStack Ironic.
 #[derive(Debug, Parser)]
-#[command(name = "baton", version, about, max_term_width = 100)]
+#[command(name = "baton", version, max_term_width = 100)]
+#[command(help_template = help::template(&Command::augment_subcommands(clap::Command::default())))]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -263,6 +264,25 @@ mod tests {
     #[test]
     fn the_command_line_is_sound() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_help_lists_each_command_and_its_examples_are_valid() {
+        let help = Cli::command().render_help().to_string();
+        for command in Cli::command().get_subcommands() {
+            assert!(
+                help.contains(&format!("\n  {} ", command.get_name())),
+                "{command}"
+            );
+        }
+        let examples: Vec<_> = help
+            .lines()
+            .filter(|line| line.starts_with("  baton "))
+            .collect();
+        assert!(!examples.is_empty());
+        for line in examples {
+            Cli::try_parse_from(line.split_whitespace()).expect(line);
+        }
     }
 
     #[test]

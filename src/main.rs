@@ -9,6 +9,7 @@ mod clocks;
 mod cluster;
 #[cfg(test)]
 mod contract;
+mod help;
 mod logging;
 mod output;
 mod run;

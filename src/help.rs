@@ -1,0 +1,51 @@
+//! `baton --help`: the commands in groups, and examples. clap by itself lists them in one row.
+
+use clap::Command;
+
+/// Each command is in one of them; a test sees to that.
+const GROUPS: [(&str, &[&str]); 5] = [
+    (
+        "Look at machines",
+        &["status", "top", "nodes", "node", "console"],
+    ),
+    ("Change machines", &["power", "baseline", "lock", "import"]),
+    (
+        "Run conductors",
+        &[
+            "run",
+            "cluster",
+            "config",
+            "doctor",
+            "policy",
+            "audit",
+            "support-bundle",
+        ],
+    ),
+    ("Try baton", &["dev", "bmc-sim", "compute-sim"]),
+    ("Get help", &["explain", "completion", "man"]),
+];
+
+const EXAMPLES: [&str; 4] = [
+    "baton dev --demo",
+    "baton nodes state=active",
+    "baton power off 'rack1-*' --dry-run",
+    "baton cluster status",
+];
+
+/// The template for the help of a command with these subcommands.
+pub(crate) fn template(all: &Command) -> String {
+    let mut text = "{about}\n\n{usage-heading} {usage}\n".to_owned();
+    for (title, names) in GROUPS {
+        text += &format!("\n{title}:\n");
+        for name in names {
+            let about = all.find_subcommand(name).and_then(Command::get_about);
+            let about = about.map(ToString::to_string).unwrap_or_default();
+            // Its own help has the rest.
+            let first = about.split(['.', ':']).next().unwrap_or_default();
+            text += &format!("  {name:<16}{first}\n");
+        }
+    }
+    text + "\nOptions:\n{options}\n\nExamples:\n  "
+        + &EXAMPLES.join("\n  ")
+        + "\n\n`baton help COMMAND` says more."
+}
