@@ -61,3 +61,26 @@ tests:
       - eval_time: 10m
         alertname: BatonHardwareCritical
         exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "2 machines report critical hardware. `baton status` names them.", runbook: docs/health.md}}]
+  # What runs out, and work that fails.
+  - interval: 1m
+    input_series:
+      - {series: 'baton_certificate_expiry_timestamp_seconds{instance="c1"}', values: "2592300x40"}
+      - {series: 'baton_disk_available_bytes{instance="c1"}', values: "2147483648x10 1000000000x30"}
+      - {series: 'baton_nodes{provision_state="clean failed"}', values: "0x20 7x20"}
+      - {series: 'baton_nodes{provision_state="deploy failed"}', values: "0x20 7x20"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BatonCertificateExpires}
+      - eval_time: 6m
+        alertname: BatonCertificateExpires
+        exp_alerts: [{exp_labels: {severity: warning, instance: c1}, exp_annotations: {summary: "A certificate of this conductor expires within 30 days. Replace it, and restart the conductor.", runbook: docs/runbooks/create-a-cluster.md}}]
+      - {eval_time: 12m, alertname: BatonDiskFills}
+      - eval_time: 20m
+        alertname: BatonDiskFills
+        exp_alerts: [{exp_labels: {severity: critical, instance: c1}, exp_annotations: {summary: "The disk of this conductor has less than 1.5 GiB free. The conductor stops when it cannot write.", runbook: docs/capacity.md}}]
+      - {eval_time: 19m, alertname: BatonCleaningsFail}
+      - eval_time: 35m
+        alertname: BatonCleaningsFail
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "7 more nodes than half an hour ago could not be cleaned or inspected.", runbook: docs/deployment.md}}]
+      - eval_time: 35m
+        alertname: BatonDeploymentsFail
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "7 more nodes than half an hour ago are in the state `deploy failed`.", runbook: docs/deployment.md}}]

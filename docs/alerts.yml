@@ -67,13 +67,13 @@ groups:
         expr: max(delta(baton_nodes{provision_state="deploy failed"}[30m])) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} more nodes than half an hour ago are in the state `deploy failed`."
+          summary: "{{ $value | printf \"%.0f\" }} more nodes than half an hour ago are in the state `deploy failed`."
           runbook: docs/deployment.md
       - alert: BatonCleaningsFail
         expr: max(delta(baton_nodes{provision_state=~"clean failed|inspect failed"}[30m])) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} more nodes than half an hour ago could not be cleaned or inspected."
+          summary: "{{ $value | printf \"%.0f\" }} more nodes than half an hour ago could not be cleaned or inspected."
           runbook: docs/deployment.md
       - alert: BatonNovaNotInformed
         expr: max(baton_compute_oldest_event_age_seconds) > 300
@@ -82,3 +82,17 @@ groups:
         annotations:
           summary: Nova has not received power events for more than five minutes.
           runbook: docs/compute-events.md
+      - alert: BatonCertificateExpires
+        expr: baton_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate of this conductor expires within 30 days. Replace it, and restart the conductor.
+          runbook: docs/runbooks/create-a-cluster.md
+      # The image store alone leaves 2 GiB free.
+      - alert: BatonDiskFills
+        expr: baton_disk_available_bytes < 1.5 * 2^30
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of this conductor has less than 1.5 GiB free. The conductor stops when it cannot write.
+          runbook: docs/capacity.md

@@ -2,6 +2,7 @@
 //! deployed. So the network of the machines reaches nothing else.
 
 use crate::admin::compute_metrics::register_notifier_metrics;
+use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
 use crate::admin::{AdminApi, AdminToken, ApiPorts};
 use crate::audit::AuditLog;
@@ -219,6 +220,7 @@ impl Listeners {
             api.register_metrics(&mut metrics);
             notifications.register(&mut metrics);
             register_notifier_metrics(&mut metrics, ports.notifier.clone());
+            register_host_metrics(&mut metrics, config);
             register_power_metrics(&mut metrics, ports.power.clone());
             let token = AdminToken::of_conductor(config, &*ports.env.entropy);
             let operators = AdminApi::new(ports, token, Arc::new(Mutex::new(metrics)));

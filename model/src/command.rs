@@ -9,9 +9,9 @@ use crate::ids::{
     ConductorId, Epoch, IntentId, LogIndex, NodeId, RequestId, Revision, StartCount, WallMs,
 };
 use crate::json::Json;
-use crate::level::Since;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
+use crate::level::Since;
 use crate::machine::{BootMode, FoundPort};
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::intent::{BmcWrite, Intent};

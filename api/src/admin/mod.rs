@@ -14,6 +14,7 @@ pub(crate) mod compute_metrics;
 mod conductors;
 mod error;
 mod fleet;
+pub(crate) mod host_metrics;
 mod locks;
 mod members;
 mod nodes;

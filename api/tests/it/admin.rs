@@ -284,6 +284,7 @@ fn admin_with(world: &World, asked: &Arc<Asked>, token: AdminToken) -> AdminApi 
     world
         .api
         .register_metrics(&mut registry.lock().expect("fine"));
+    baton_api::register_host_metrics(&mut registry.lock().expect("fine"), &Default::default());
     baton_api::NotificationMetrics::default().register(&mut registry.lock().expect("fine"));
     let notifier = Arc::new(Told(world.cluster.state.clone()));
     baton_api::register_notifier_metrics(&mut registry.lock().expect("fine"), notifier.clone());

@@ -227,7 +227,7 @@ impl NodeGateway for Owner {
             }
             match request {
                 NodeRequest::Ask(call) => Ok(NodeAnswer::Machine(Box::new(told(&call)))),
-                NodeRequest::Command(_) | NodeRequest::Connect(_) => Ok(NodeAnswer::Accepted),
+                NodeRequest::Command(_) => Ok(NodeAnswer::Accepted),
                 NodeRequest::Power { request, .. } => {
                     self.cluster.act(
                         node,

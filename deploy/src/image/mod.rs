@@ -243,7 +243,9 @@ impl Images {
     pub(crate) async fn find_boot_file(&self, id: Uuid) -> Result<(Web, WebAddress), ImageError> {
         /// The id of no project: what is booted must be for everybody, since whoever may change a node could name any image.
         const NOBODY: &str = "";
-        let found = self.find_in_glance(&GlanceImage::Id(id), &[NOBODY]).await?;
+        let found = self
+            .find_in_glance(&GlanceImage::Id(id), &Tenant(vec![NOBODY.into()]))
+            .await?;
         match found.spec.source {
             ImageSource::Web(address) => Ok((found.web, address)),
             ImageSource::File(_) => Err(ImageError::Unsupported("files of Glance on this machine")),
