@@ -65,11 +65,20 @@ fn logical_disks(node: &NodeRecord, step: &Value) -> Vec<Value> {
     }
 }
 
-/// Whether the step is about software RAID, which the deploy agent makes.
+/// Whether the step is about software RAID, which the deploy agent makes. A deletion is, unless the node names a hardware volume: whoever
+/// has never asked for one does not expect to lose those that the machine came with.
 pub(in crate::node) fn is_software(node: &NodeRecord, step: &Value) -> bool {
-    logical_disks(node, step)
-        .iter()
-        .any(|disk| disk["controller"] == "software")
+    let is_soft = |disk: &Value| disk["controller"] == "software";
+    let wanted = logical_disks(node, step);
+    if wanted.is_empty() && step["step"] == "delete_configuration" {
+        let made = Value::Object(node.raid_config.to_map());
+        return made["logical_disks"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .all(is_soft);
+    }
+    wanted.iter().any(is_soft)
 }
 
 /// What a step asks for. The error follows the name of the step.

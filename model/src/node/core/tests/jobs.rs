@@ -175,6 +175,13 @@ fn only_manual_cleaning_deletes_hardware_raid() {
     let step = json!({"interface": "raid", "step": "delete_configuration", "priority": 50});
     let mut world = machine();
     world.storage = vec![controller()];
+    assert!(
+        layout::is_software(world.record(), &step),
+        "nobody has asked for hardware RAID"
+    );
+    world.act(vec![NodeChange::RaidConfig(object(
+        json!({"logical_disks": [{"raid_level": "1", "size_gb": 100}]}),
+    ))]);
     world.agent.offers = vec![step.clone()];
     world.knobs.automated_clean = true;
     world.verb(Verb::Provide, json!({})).expect("accepted");
