@@ -308,6 +308,14 @@ fn the_next_tenant_gets_no_history_and_the_former_one_no_console() {
     go("active", "active");
     let redeploy = || {
         go("deleted", "available");
+        assert_eq!(
+            call(at, "GET", "", &Value::Null).1["console_enabled"],
+            false
+        );
+        assert_eq!(
+            call(at, "PUT", "/states/console", &json!({"enabled": true})).0,
+            202
+        );
         go("active", "active");
     };
     let lease = || {

@@ -1,7 +1,7 @@
 //! The life of a server in the networks of the simulated Neutron, asked for with the real client. `nova.rs` has the real services.
 
 use crate::deploy::{machine, reaches};
-use crate::support::{Client, Dev, eventually, exchange, get};
+use crate::support::{BATON, Client, Dev, eventually, exchange, get};
 use baton_compute_sim::{PASSWORD, Simulator, USER};
 use serde_json::{Value, json};
 
@@ -136,4 +136,46 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     reaches(&dev, 1, &name, "available");
     assert_eq!(cloud.ports().len(), 2, "the ports of the user stay");
     dev.stop();
+}
+
+/// Ironic attaches no VIF without a Neutron, so another baton stands for it.
+#[test]
+fn a_node_that_is_imported_keeps_its_vifs() {
+    let data = tempfile::tempdir().expect("a directory");
+    let [old, new] = ["old", "new"]
+        .map(|name| Dev::start_with(1, &data.path().join(name), &["--conductors", "1"]));
+    let post = |path: &str, body: Value| {
+        exchange(old.api(1), "POST", path, &body.to_string()).expect(path)
+    };
+    let node = post(
+        "/v1/nodes",
+        json!({"name": "moved", "driver": "ipmi", "network_interface": "flat"}),
+    );
+    let [_, second] = [1, 2].map(|number| {
+        post(
+            "/v1/ports",
+            json!({"node_uuid": node["uuid"], "address": format!("02:00:00:00:01:0{number}")}),
+        )
+    });
+    post(
+        "/v1/nodes/moved/vifs",
+        json!({"id": "its-vif", "port_uuid": second["uuid"]}),
+    );
+    let line = format!(
+        "import http://127.0.0.1:{} --admin 127.0.0.1:{} --move moved",
+        old.api(1),
+        new.admin(1)
+    );
+    let ended = std::process::Command::new(BATON)
+        .args(line.split(' '))
+        .status();
+    assert!(ended.expect("it runs").success());
+    let port = get(
+        new.api(1),
+        &format!("/v1/ports/{}", second["uuid"].as_str().expect("a UUID")),
+    );
+    assert_eq!(
+        port.expect("it came along")["internal_info"]["tenant_vif_port_id"],
+        "its-vif"
+    );
 }

@@ -13,11 +13,16 @@ const TAIL_BYTES: u64 = 16 << 10;
 /// Lines that a search returns, the newest ones. A boot of Linux has some 2,000.
 const FOUND_MAX: usize = 5000;
 
+/// The kernel of a ramdisk prints this parameter, and whoever has its value can command the deploy agent.
+const SECRET: &str = "ipa-agent-token=";
+
 /// See the module. Positions count the bytes since it was created.
 #[derive(Debug)]
 pub struct History {
     filter: Filter,
     text: String,
+    /// Whether the value of [`SECRET`] is being printed.
+    is_secret: bool,
     bytes_max: usize,
     /// The position of the first byte of `text`.
     start: u64,
@@ -32,6 +37,7 @@ impl History {
         Self {
             filter: Filter::default(),
             text: String::new(),
+            is_secret: false,
             bytes_max,
             start: 0,
             marks: VecDeque::new(),
@@ -59,7 +65,11 @@ impl History {
             // An eighth at once, so that the text is seldom moved.
             self.forget_before(self.start + (self.bytes_max / 8).max(new.len()) as u64);
         }
-        self.text.push_str(&new);
+        for character in new.chars() {
+            self.is_secret &= character.is_ascii_alphanumeric();
+            self.text.push(if self.is_secret { '*' } else { character });
+            self.is_secret |= character == '=' && self.text.ends_with(SECRET);
+        }
         self.text.shrink_to(self.bytes_max);
     }
 
@@ -131,6 +141,17 @@ fn plain(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_token_of_the_agent_is_hidden_however_it_arrives() {
+        let line = b"quiet ipa-agent-token=00ff root=a";
+        for size in 1..=line.len() {
+            let mut history = History::new(1024);
+            line.chunks(size)
+                .for_each(|part| history.print(WallMs(0), part));
+            assert_eq!(history.since(None), "quiet ipa-agent-token=**** root=a");
+        }
+    }
 
     #[test]
     fn lines_are_found_without_colours_until_they_are_too_old() {

@@ -84,7 +84,6 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
     }
     match (slot, name) {
         (Slot::Console, "ipmitool-shellinabox")
-        | (Slot::Raid, "redfish")
         | (Slot::Boot, "redfish-https") => not_implemented(node, slot, name),
         (_, "ipmitool" | "ipmitool-socat") => Validation::of(ipmi::parse(node.id, &info())),
         (_, "redfish") => Validation::of(redfish::parse(node.id, &info())),

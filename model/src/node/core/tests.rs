@@ -457,7 +457,9 @@ impl World {
                     ..BmcIdentity::default()
                 }))
             }
-            Call::ReadTask(_) => Ok(Answer::Task(self.task.clone().expect("a task"))),
+            Call::ReadTask(_) if self.silence.is_none() => {
+                Ok(Answer::Task(self.task.clone().expect("a task")))
+            }
             Call::ReadStorage => Ok(Answer::Storage(self.storage.clone())),
             Call::Send {
                 command: command @ BmcCommand::Job(_),

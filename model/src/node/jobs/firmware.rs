@@ -21,7 +21,7 @@ pub(in crate::node) type Versions = BTreeMap<String, String>;
 pub(in crate::node) struct Update {
     #[serde(flatten)]
     pub(in crate::node) source: FirmwareSource,
-    component: Option<Box<str>>,
+    pub(in crate::node) component: Option<Box<str>>,
     /// Seconds to let pass after its task.
     pub(in crate::node) wait: Option<u64>,
 }

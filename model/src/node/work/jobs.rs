@@ -130,6 +130,12 @@ impl<'a> Run<'a> {
         (self.jobs.current.stage == Stage::Watch).then_some(TASK_AGE_MAX)
     }
 
+    /// Whether firmware may be being written.
+    pub(super) fn may_flash(&self) -> bool {
+        self.kind == JobStep::Firmware
+            && matches!(self.jobs.current.stage, Stage::Watch | Stage::Verify)
+    }
+
     fn is_announced(&self) -> bool {
         let announced = self.view.announced().map(|write| &write.command);
         matches!(announced, Some(BmcCommand::Job(numbered)) if numbered.0 == self.jobs.current.id)
@@ -180,7 +186,12 @@ impl<'a> Run<'a> {
                 let blind = update
                     .former(&current.before)
                     .is_none()
-                    .then_some(BLIND_WAIT);
+                    // A file without a component may be a BIOS, which is written while the machine starts.
+                    .then_some(if update.component.is_some() {
+                        BLIND_WAIT
+                    } else {
+                        RESULT_LIMIT
+                    });
                 let wait = update.wait.map(Duration::from_secs).or(blind);
                 // It may still be written, and the lock protects it.
                 let limit = if current.is_confirmed {

@@ -82,6 +82,11 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
         view.usual_patience()
     }
 
+    /// Whether the lock protects the machine now, so that a question is asked until its limit whatever the BMC says.
+    fn keeps_lock(&self, _: NodeView<'_>) -> bool {
+        false
+    }
+
     /// The least pause before a command is sent again that the BMC did not take just now; `None` if it was sent often enough.
     fn pause(&self, _: NodeView<'_>, _: NotTaken<'_>) -> Option<Duration> {
         Some(Duration::ZERO)

@@ -516,6 +516,11 @@ impl WorkKind for Steps {
         short.unwrap_or_else(|| view.usual_patience())
     }
 
+    /// A BMC that updates itself may refuse logins, or show another certificate.
+    fn keeps_lock(&self, view: NodeView<'_>) -> bool {
+        Run::of(view, self.flow).is_some_and(|run| run.may_flash())
+    }
+
     fn silent(&self, view: NodeView<'_>, seen: &str) -> Next {
         agent::silent(view, seen)
     }

@@ -2,9 +2,10 @@
 
 use super::{LockEntry, Next, NodeView, Rules, Step, StepAnswer, WorkKind, agent, by};
 use crate::command::{LimitedWork, NodeChange};
+use crate::console;
 use crate::hardware::{PowerDriver, fake};
 use crate::machine::{Answer, Call, Network, PowerAction};
-use crate::node::edit::Refused;
+use crate::node::edit::{NodeEdit, Refused};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
@@ -37,7 +38,10 @@ impl WorkKind for TearDown {
             work: LimitedWork::Unprovisioning,
             max: view.context.knobs.limits.concurrent_clean,
         });
-        LockEntry::provision(limit.into_iter().collect())
+        // Whoever knows its port must not get to the next tenant. Ironic does the same.
+        let console = console::is_enabled(view.node)
+            .then_some(NodeChange::Edit(NodeEdit::ConsoleEnabled(false)));
+        LockEntry::provision(limit.into_iter().chain(console).collect())
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {

@@ -2,6 +2,7 @@
 
 use super::deployment::object;
 use super::*;
+use crate::hardware::{Slot, Validation, validate};
 use crate::machine::{Drive, Job, TaskState, Volume};
 use crate::node::jobs::layout;
 use serde_json::{Value, json};
@@ -79,6 +80,33 @@ fn nothing_cuts_the_power_while_firmware_is_written() {
     assert_eq!(world.state(), ProvisionState::Manageable);
     assert_eq!(world.operations(), [FLASH, "power off", "power on"]);
     assert!(world.record().driver_internal_info.is_empty());
+}
+
+#[test]
+fn a_bmc_that_refuses_to_talk_while_it_writes_does_not_end_the_lock() {
+    let mut world = machine();
+    world.task_is(TaskState::Running, false);
+    world.cleans_by(&update());
+    world.silence = Some(ReadError::Bmc(BmcError::Misconfigured {
+        bmc: "bmc".into(),
+        reason: "another certificate".into(),
+    }));
+    world.advance(MINUTE * 60);
+    let waits = world.core.live(world.now).waiting_for.unwrap_or_default();
+    assert!(waits.contains("another certificate"), "{waits}");
+    assert_eq!(world.state(), ProvisionState::Cleaning);
+}
+
+#[test]
+fn a_file_that_may_be_a_bios_has_the_time_of_one() {
+    let mut world = machine();
+    world.task_is(TaskState::Done, false);
+    let images = json!([{"url": "http://files.example/a.exe", "checksum": "0".repeat(64)}]);
+    world.cleans_by(&json!({"interface": "management", "step": "update_firmware", "args": {"firmware_images": images}}));
+    world.advance(MINUTE * 25);
+    assert_eq!(world.state(), ProvisionState::Cleaning);
+    world.advance(MINUTE * 10);
+    assert_eq!(world.state(), ProvisionState::Manageable);
 }
 
 #[test]
@@ -175,6 +203,10 @@ fn only_manual_cleaning_deletes_hardware_raid() {
     let step = json!({"interface": "raid", "step": "delete_configuration", "priority": 50});
     let mut world = machine();
     world.storage = vec![controller()];
+    assert_eq!(
+        validate(world.record(), Slot::Raid, world.knobs.provided),
+        Validation::Good
+    );
     assert!(
         layout::is_software(world.record(), &step),
         "nobody has asked for hardware RAID"

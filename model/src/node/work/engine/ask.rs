@@ -176,7 +176,13 @@ impl Work {
                     poll.next = PollNext::At(now + RETRY_AFTER);
                     Turn::Wait
                 }
-                Err(error) if *patient && !needs_operator(&error) => {
+                Err(error)
+                    if *patient
+                        && (!needs_operator(&error)
+                            || self.kind.as_ref().is_some_and(|kind| {
+                                kind.keeps_lock(hands.view(self.taken_over))
+                            })) =>
+                {
                     self.ask_again(error.to_string().into(), hands)
                 }
                 Err(error) => {
