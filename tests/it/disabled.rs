@@ -56,11 +56,12 @@ fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
     let text = std::fs::read_to_string(&file).expect("readable");
     let kept: String = text
         .lines()
-        // The machines use `agent` for these, which is not enabled by default.
+        // The machines use interfaces of these kinds that are not enabled by default.
         .filter(|line| {
             !line.starts_with("enabled_")
                 || line.starts_with("enabled_inspect")
                 || line.starts_with("enabled_rescue")
+                || line.starts_with("enabled_console")
         })
         .map(|line| match line {
             "[DEFAULT]" => "[DEFAULT]\nenabled_hardware_types = [\"ipmi\"]\n".to_owned(),

@@ -44,10 +44,10 @@ fn with_another(base: &Config, spec: &Spec, file: &str) -> Config {
 
 #[test]
 fn every_option_that_is_marked_live_reaches_a_running_conductor() {
-    // Whether compute is told counts only where there is one, how long an agent is waited for only with a fast track, and which
-    // runbook cleans only where one may.
+    // Whether compute is told counts only where there is one, how long an agent is waited for only with a fast track, which
+    // runbook cleans only where one may, and how often sensors are read only where they are.
     let file = "[nova]\nauth_type = \"none\"\nendpoint_override = \"http://nova\"\n[deploy]\nfast_track = true\n\
-                [conductor]\nautomated_cleaning_step_source = \"hybrid\"\n";
+                [conductor]\nautomated_cleaning_step_source = \"hybrid\"\n[sensor_data]\nsend_sensor_data = true\n";
     let base = Config::parse("", file, &Environment::empty()).expect("valid");
     let before = handed_out(&base);
     let live = base.specs().filter(|spec| {
