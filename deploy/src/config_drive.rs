@@ -323,10 +323,6 @@ mod tests {
             drive.encode(NODE, Some("node-7")).unwrap(),
             "the same on every conductor"
         );
-        if Command::new("isoinfo").arg("-version").output().is_err() {
-            eprintln!("skipped: isoinfo is not installed");
-            return;
-        }
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("iso");
         std::fs::write(&path, unpack(&text)).unwrap();

@@ -179,11 +179,6 @@ mod tests {
             )],
         )])
         .unwrap();
-        let found = |tool: &str| Command::new(tool).arg("--help").output().is_ok();
-        if !found("mcopy") || !found("fsck.vfat") {
-            eprintln!("skipped: mtools or dosfstools is not installed");
-            return;
-        }
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("esp");
         std::fs::write(&path, disk).unwrap();

@@ -60,10 +60,6 @@ fn names_that_would_be_one_are_refused() {
 /// Many files, so that a folder has several sectors; and both ways in which other programs read names.
 #[test]
 fn other_programs_find_every_file() {
-    if Command::new("isoinfo").arg("-version").output().is_err() {
-        eprintln!("skipped: isoinfo is not installed");
-        return;
-    }
     let names: Vec<String> = (0..60)
         .map(|n| format!("openstack/folder.d/file number {n}.json"))
         .collect();

@@ -257,10 +257,6 @@ async fn local_files_are_read_again_after_a_change_only() {
 
 #[tokio::test]
 async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
-    if Command::new("qemu-img").arg("--version").output().is_err() {
-        eprintln!("skipped: qemu-img is not installed");
-        return;
-    }
     let rig = Rig::new(hasty());
     let (raw, qcow2) = (rig.dir.path().join("a.raw"), rig.dir.path().join("a.qcow2"));
     std::fs::write(&raw, disk()).unwrap();

@@ -1,7 +1,7 @@
 //! The real ironic-python-agent as a process writes an image that this crate serves to a disk that is a file.
 //!
 //! The agent writes to disks by trade. So it runs where there are none but that file: `tests/agent/namespace.sh` sees to it,
-//! and `tests/agent/one_disk.py` names the file. Without root or without the agent the test says so and does nothing.
+//! and `tests/agent/one_disk.py` names the file. It needs root: other users skip it, but not in CI.
 
 use super::images::disk;
 use super::rig::{Ended, NODE, Rig, hasty, object, sh};
@@ -37,23 +37,6 @@ const TOKEN: &str = "a-token-of-more-than-thirty-two-characters";
 
 #[test]
 fn a_real_agent_writes_what_is_served() {
-    for tool in [
-        "ironic-python-agent",
-        "unshare",
-        "losetup",
-        "parted",
-        "sgdisk",
-        "ip",
-    ] {
-        let found = Command::new("sh")
-            .args(["-c", &format!("command -v {tool}")])
-            .output()
-            .unwrap();
-        if !found.status.success() {
-            eprintln!("skipped: {tool} is not installed; scripts/setup does it");
-            return;
-        }
-    }
     let isolated = [
         "--net",
         "--mount",
@@ -67,7 +50,7 @@ fn a_real_agent_writes_what_is_served() {
         .arg("true")
         .output()
         .unwrap();
-    if !may.status.success() {
+    if !may.status.success() && std::env::vars_os().all(|(name, _)| name != "CI") {
         eprintln!("skipped: no namespaces for this user; run the test as root");
         return;
     }

@@ -96,10 +96,6 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
     // Asked three times for a medium, the conductor has fetched its files once.
     assert_eq!(server.seen().len(), 2);
 
-    if Command::new("xorriso").arg("-version").output().is_err() {
-        eprintln!("skipped: xorriso is not installed");
-        return;
-    }
     let iso = rig.dir.path().join("boot.iso");
     std::fs::write(&iso, &medium).unwrap();
     let xorriso = |args: &[&str]| {

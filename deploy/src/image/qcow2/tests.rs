@@ -125,10 +125,6 @@ proptest! {
 /// What QEMU makes of a disk is read as QEMU reads it.
 #[test]
 fn images_of_qemu_are_read_byte_by_byte() {
-    if Command::new("qemu-img").arg("--version").output().is_err() {
-        eprintln!("skipped: qemu-img is not installed");
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let raw = dir.path().join("raw");
     let mut disk = vec![0_u8; 9 << 20];
