@@ -70,7 +70,11 @@ NOTHING: list[Question] = [
     *reads("/v1/drivers/fake-hardware/properties", "/v1/drivers/colour/properties"),
     *reads("/v1/drivers/fake-hardware/raid/logical_disk_properties"),
     *reads("/v1/drivers/fake-hardware/vendor_passthru/methods", "/v1/drivers/fake-hardware/vendor_passthru"),
-    ("POST", "/v1/drivers/fake-hardware/vendor_passthru/colour", {}),
+    *(
+        (method, f"/v1/drivers/fake-hardware/vendor_passthru{named}colour", {} if method[0] == "P" else None)
+        for method in ("GET", "POST", "PUT", "PATCH", "DELETE")
+        for named in ("/", "?method=")
+    ),
     *reads("/v1/conductors", "/v1/conductors/colour"),
     *reads("/v1/lookup", "/v1/lookup?addresses=52:54:00:00:00:99", "/v1/lookup?node_uuid=" + NOBODY),
     ("POST", "/v1/heartbeat/" + NOBODY, {"callback_url": "http://a", "agent_version": "1"}),

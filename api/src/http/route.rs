@@ -12,10 +12,6 @@ pub(crate) enum Support {
     Full,
     /// As Ironic does it, but for what the note says.
     Partly(&'static str),
-    /// The correct answer of a deployment that has none of it.
-    Empty,
-    /// Refused with a clear text; nothing is changed.
-    Refused,
     /// Ironic does not have it.
     Own,
 }

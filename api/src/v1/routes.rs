@@ -253,7 +253,7 @@ const NOT_YET: Below = Below::MissingBecause("The API is not supported for this 
 /// All of them.
 #[rustfmt::skip] // one row per endpoint, one line per row
 pub(crate) fn routes() -> Routes {
-    use Support::{Empty, Full, Partly, Refused};
+    use Support::{Full, Partly};
     const GET: Method = Method::GET;
     const POST: Method = Method::POST;
     const PUT: Method = Method::PUT;
@@ -283,7 +283,7 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/nodes/{node}/states", "baremetal:node:get_states", None, Full, nodes::states::show)
         .add(PUT, "/nodes/{node}/states/power", "baremetal:node:set_power_state", None, Full, nodes::power::set)
         .add(PUT, "/nodes/{node}/states/provision", "baremetal:node:set_provision_state", None,
-            Partly("deployment needs `deploy_interface` direct and images of whole disks"), nodes::provision::set)
+            Partly("deployment needs `deploy_interface` direct or ramdisk"), nodes::provision::set)
         .add(PUT, "/nodes/{node}/states/raid", "baremetal:node:set_raid_state", gate(12, Below::NotAcceptable),
             Partly("the step that creates the volumes checks the optional keys"), nodes::raid::set)
         .add(GET, "/nodes/{node}/states/console", "baremetal:node:get_console", None,
@@ -345,17 +345,17 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/drivers/{driver}/properties", "baremetal:driver:get_properties", None, Full, drivers::properties)
         .add(GET, "/drivers/{driver}/raid/logical_disk_properties", "baremetal:driver:get_raid_logical_disk_properties",
             gate(12, Below::NotAcceptable), Full, drivers::raid_properties)
-        .add(GET, "/drivers/{driver}/vendor_passthru/methods", "baremetal:driver:vendor_passthru", None, Empty, drivers::vendor_methods)
-        .add(GET, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(POST, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(PUT, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(PATCH, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(DELETE, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(GET, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(POST, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(PUT, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(PATCH, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
-        .add(DELETE, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Refused, drivers::vendor)
+        .add(GET, "/drivers/{driver}/vendor_passthru/methods", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor_methods)
+        .add(GET, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(POST, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(PUT, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(PATCH, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(DELETE, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(GET, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(POST, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(PUT, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(PATCH, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
+        .add(DELETE, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
         .list(&CONDUCTORS, "/conductors", hidden(49), Full)
         .show(&CONDUCTORS, "/conductors/{host}", hidden(49), Full)
         // --- Objects ---
@@ -421,19 +421,16 @@ pub fn compatibility() -> String {
              `api/src/v1/routes.rs`. After a change, run `UPDATE_DOCS=1 cargo nextest run -p baton-api compatibility`.\n\n\
          - **full**: as Ironic does it, for every version.\n\
          - **partly**: as Ironic does it, but for what is said.\n\
-         - **empty**: the correct answer of a deployment that has none of it (empty lists, 404 for single ones).\n\
-         - **own**: an addition of baton; Ironic does not have it.\n\
-         - **refused**: a clear 400 (404 or 409 where clients expect that); nothing is changed.\n\n",
+         - **own**: an addition of baton; Ironic does not have it.\n\n\
+         As in Ironic 39, no driver has vendor methods of its own, so calling one gives 400. Nodes have them.\n\n",
     );
     // Writing to a string cannot fail.
     let mut put = |args: std::fmt::Arguments<'_>| text.write_fmt(args).unwrap_or_default();
     put(format_args!(
-        "{} endpoints: {} full, {} partly, {} empty, {} refused, {} own.\n\n",
+        "{} endpoints: {} full, {} partly, {} own.\n\n",
         rows.len(),
         count(|support| support == Support::Full),
         count(|support| matches!(support, Support::Partly(_))),
-        count(|support| support == Support::Empty),
-        count(|support| support == Support::Refused),
         count(|support| support == Support::Own),
     ));
     put(format_args!(
@@ -449,8 +446,6 @@ pub fn compatibility() -> String {
         let state = match row.support {
             Support::Full => "full".to_owned(),
             Support::Partly(note) => format!("partly: {note}"),
-            Support::Empty => "empty".to_owned(),
-            Support::Refused => "refused".to_owned(),
             Support::Own => "own".to_owned(),
         };
         put(format_args!(
