@@ -180,11 +180,11 @@ impl NodeGateway for Router {
             loop {
                 let asked = Instant::now();
                 let answer = self.try_once(&mut forwarded).await;
-                let has_moved = answer.is_err() && {
+                let is_first_failure_there = answer.is_err() && {
                     let now = owner(&forwarded);
                     former.replace(now).is_none_or(|former| former != now)
                 };
-                if has_moved || asked.elapsed() > PATIENCE {
+                if is_first_failure_there || asked.elapsed() > PATIENCE {
                     // It may have waited for the lock at an owner that is none any more; the search for the next one begins now.
                     deadline = (Instant::now() + PATIENCE).min(last);
                 }

@@ -21,6 +21,11 @@ impl AdminError {
             text: text.into(),
         }
     }
+
+    /// The parameter `select` is wrong.
+    pub(super) fn of_select(why: impl std::fmt::Display) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, format!("select: {why}"))
+    }
 }
 
 impl IntoResponse for AdminError {

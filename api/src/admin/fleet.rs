@@ -113,8 +113,7 @@ pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
     Query(wish): Query<Wish>,
 ) -> Result<Reply, AdminError> {
-    let selector = Selector::parse(&wish.select)
-        .map_err(|text| AdminError::new(StatusCode::BAD_REQUEST, format!("select: {text}")))?;
+    let selector = Selector::parse(&wish.select).map_err(AdminError::of_select)?;
     let now = admin.ports.env.clock.wall();
     let mut expected = selector.expected();
     let mut fleet = Fleet::default();

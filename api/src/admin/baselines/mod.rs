@@ -135,8 +135,7 @@ pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
     Query(wish): Query<Wish>,
 ) -> Result<Reply, AdminError> {
-    let selector = Selector::parse(&wish.select)
-        .map_err(|text| AdminError::new(StatusCode::BAD_REQUEST, format!("select: {text}")))?;
+    let selector = Selector::parse(&wish.select).map_err(AdminError::of_select)?;
     let state = &admin.ports.state;
     let runbooks: Vec<_> = state
         .read()
