@@ -3,6 +3,7 @@
 use baton_config::Config;
 use baton_config::sections::{ApiSection, AuthStrategy, KeystoneSection, LesseeSource};
 use baton_model::hardware::{Enabled, Provided};
+use baton_model::machine::Flow;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -58,6 +59,8 @@ pub struct ApiOptions {
     pub compute_user: Option<Box<str>>,
     /// `[conductor]automatic_lessee_source`: the project that a node is leased to when it is deployed.
     pub lessee_source: LesseeSource,
+    /// `[api]disallow_clean_steps` and the like, as `interface.step`.
+    pub disallowed_steps: Vec<(Flow, Vec<String>)>,
 }
 
 impl Default for ApiOptions {
@@ -81,6 +84,7 @@ impl Default for ApiOptions {
             bios_bootloader: false,
             compute_user: None,
             lessee_source: LesseeSource::Instance,
+            disallowed_steps: Vec::new(),
         }
     }
 }
@@ -102,10 +106,9 @@ impl From<&Config> for ApiOptions {
             authenticating_proxy: _,
             ramdisk_heartbeat_timeout,
             restrict_lookup,
-            // Planned.
-            disallow_deploy_steps: _,
-            disallow_clean_steps: _,
-            disallow_service_steps: _,
+            disallow_deploy_steps,
+            disallow_clean_steps,
+            disallow_service_steps,
         } = &config.api;
         Self {
             public_endpoint: public_endpoint.as_deref().map(Box::from),
@@ -147,6 +150,11 @@ impl From<&Config> for ApiOptions {
                 .filter(|_| config.tells_compute())
                 .map(Box::from),
             lessee_source: config.conductor.automatic_lessee_source,
+            disallowed_steps: vec![
+                (Flow::Clean, disallow_clean_steps.clone()),
+                (Flow::Deploy, disallow_deploy_steps.clone()),
+                (Flow::Service, disallow_service_steps.clone()),
+            ],
         }
     }
 }

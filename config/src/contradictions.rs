@@ -183,6 +183,20 @@ const RULES: &[Contradiction] = &[
         },
     },
     Contradiction {
+        keys: &[
+            ("deploy", "shred_random_overwrite_iterations"),
+            ("deploy", "shred_final_overwrite_with_zeros"),
+        ],
+        find: |config| {
+            let deploy = &config.deploy;
+            (deploy.shred_random_overwrite_iterations == 0 && !deploy.shred_final_overwrite_with_zeros).then(|| {
+                "with `deploy.shred_random_overwrite_iterations` = 0 and `shred_final_overwrite_with_zeros` = false, disks would \
+                 count as erased and keep their data; to skip the step, set `erase_devices_priority` = 0"
+                    .to_owned()
+            })
+        },
+    },
+    Contradiction {
         keys: &[("log", "otlp_endpoint")],
         find: |config| {
             let url = config.log.otlp_endpoint.as_deref()?;

@@ -176,6 +176,7 @@ impl Deployments {
                 discovers: config.auto_discovery.enabled,
                 rules,
                 collect: config.agent.deploy_logs_collect,
+                deploy: config.deploy.clone(),
             },
         });
         let watch = reporter(nodes, runtime.clone());

@@ -373,3 +373,63 @@ async fn interrupts_need_hardware_that_has_them() {
         .await
         .expect(400);
 }
+
+#[tokio::test]
+async fn a_disallowed_step_is_refused_wherever_a_request_has_it_from() {
+    let world = World::with(|options| {
+        let flows = baton_model::machine::Flow::ALL;
+        options.disallowed_steps = flows
+            .map(|flow| (flow, vec!["bios.factory_reset".to_owned()]))
+            .into();
+    });
+    world.node_after("dirty", &["manage"]).await;
+    world.node_after("free", &["manage", "provide"]).await;
+    let ask = async |node: &str, body| {
+        world
+            .put(&format!("/v1/nodes/{node}/states/provision"), body)
+            .await
+    };
+    let steps = |key: &str, number: u8| json!([{"interface": "bios", "step": "factory_reset", "args": {}, key: number}]);
+    for (node, list, key) in [
+        ("dirty", "runbooks", "order"),
+        ("free", "deploy_templates", "priority"),
+    ] {
+        let named = json!({"name": "CUSTOM_A", "steps": steps(key, 1)});
+        world.post(&format!("/v1/{list}"), named).await.expect(201);
+        world
+            .put(
+                &format!("/v1/nodes/{node}/traits"),
+                json!({"traits": ["CUSTOM_A"]}),
+            )
+            .await
+            .expect(204);
+    }
+    let traits =
+        |traits: &[&str]| json!([{"op": "add", "path": "/instance_info/traits", "value": traits}]);
+    world
+        .patch("/v1/nodes/free", traits(&["CUSTOM_A"]))
+        .await
+        .expect(200);
+    let step = json!({"interface": "bios", "step": "factory_reset"});
+    for (node, body, option) in [
+        (
+            "dirty",
+            json!({"target": "clean", "clean_steps": [step]}),
+            "disallow_clean_steps",
+        ),
+        (
+            "dirty",
+            json!({"target": "clean", "runbook": "CUSTOM_A"}),
+            "disallow_clean_steps",
+        ),
+        ("free", json!({"target": "active"}), "disallow_deploy_steps"),
+    ] {
+        let fault = ask(node, body).await.expect(400).fault();
+        assert!(fault.contains(option), "{fault}");
+    }
+    world.patch("/v1/nodes/free", traits(&[])).await.expect(200);
+    let deploy =
+        |priority| json!({"target": "active", "deploy_steps": steps("priority", priority)});
+    ask("free", deploy(1)).await.expect(400);
+    ask("free", deploy(0)).await.expect(202);
+}

@@ -35,10 +35,11 @@ section! {
     ramdisk_heartbeat_timeout: Seconds = 300, live, min(1);
     /// Answer lookups of a ramdisk only for nodes in a state in which a ramdisk is expected.
     restrict_lookup: bool = true, live;
-    /// Deploy steps that requests must not contain.
-    disallow_deploy_steps: Vec<String> = ["vendor.send_raw"], live, planned;
-    /// Clean steps that requests must not contain.
-    disallow_clean_steps: Vec<String> = ["vendor.send_raw"], live, planned;
-    /// Service steps that requests must not contain.
-    disallow_service_steps: Vec<String> = ["vendor.send_raw"], live, planned;
+    /// Deploy steps that requests and their deploy templates must not contain, as `interface.step`.
+    disallow_deploy_steps: Vec<String> = ["vendor.send_raw"], live;
+    /// Clean steps that requests and their runbooks must not contain. Unlike in Ironic, automated cleaning still runs them; see
+    /// `conductor.clean_step_priority_override`.
+    disallow_clean_steps: Vec<String> = ["vendor.send_raw"], live;
+    /// Service steps that requests and their runbooks must not contain.
+    disallow_service_steps: Vec<String> = ["vendor.send_raw"], live;
 }

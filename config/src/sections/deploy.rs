@@ -57,6 +57,20 @@ section! {
     /// Priority of the clean step that removes partition tables and file systems. 0 disables it. Unset: the priority that the
     /// deploy agent gives it, which is 99.
     erase_devices_metadata_priority: Option<u32> = Nothing;
+    /// Let ATA disks erase themselves if they can, instead of overwriting them.
+    enable_ata_secure_erase: bool = true;
+    /// Let NVMe disks erase themselves if they can, instead of overwriting them.
+    enable_nvme_secure_erase: bool = true;
+    /// Overwrite a disk that fails to erase itself. Otherwise cleaning fails. Overwriting does not reach the spare blocks of an SSD.
+    continue_if_disk_secure_erase_fails: bool = false;
+    /// How many times a disk is overwritten with random data.
+    shred_random_overwrite_iterations: u32 = 1;
+    /// Overwrite it with zeros after that.
+    shred_final_overwrite_with_zeros: bool = true;
+    /// Number of disks of a machine that are erased at the same time.
+    disk_erasure_concurrency: u32 = 4, min(1);
+    /// Leave read-only disks as they are. Otherwise cleaning fails.
+    erase_skip_read_only: bool = false;
 }
 
 section! {

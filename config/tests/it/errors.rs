@@ -131,6 +131,12 @@ fn values_of_another_kind_are_refused_and_credentials_never_shown() {
 }
 
 #[test]
+fn erasing_must_overwrite_with_something() {
+    let file = "[deploy]\nshred_random_overwrite_iterations = 0\nshred_final_overwrite_with_zeros = false\n";
+    assert!(problems(file)[0].contains("keep their data"));
+}
+
+#[test]
 fn contradictions_point_to_the_option_that_was_set() {
     assert_eq!(
         problems("[cluster]\nelection_timeout_min_ms = 700\n"),

@@ -3,16 +3,13 @@
 //! Ironic sends the whole node too (`agent_client.py`, `node.as_dict(secure=True)`), and the hardware managers of sites read what
 //! they need of it.
 
+use baton_config::sections::DeploySection;
 use baton_model::hardware::Slot;
 use baton_model::ids::WallMs;
 use baton_model::json::Json;
 use baton_model::mask::mask_map;
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
-
-/// Disks that the agent erases at a time: Ironic's default (`[deploy]disk_erasure_concurrency`). Without it the agent erases one
-/// after another.
-const ERASED_AT_A_TIME: u64 = 4;
 
 /// Fields that baton only keeps.
 const KEPT: [&str; 8] = [
@@ -26,18 +23,15 @@ const KEPT: [&str; 8] = [
     "shard",
 ];
 
-/// The whole node.
-pub(super) fn of(node: &NodeRecord) -> Json {
+/// The whole node, and how its disks are erased.
+pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
     let masked = |json: &Json| {
         let mut map = json.to_map();
         mask_map(&mut map, &[]);
         map
     };
     let mut internal = masked(&node.driver_internal_info);
-    internal.insert(
-        "disk_erasure_concurrency".to_owned(),
-        ERASED_AT_A_TIME.into(),
-    );
+    internal.extend(erasing(deploy));
     let fields = json!({
         "uuid": node.id,
         "name": node.name,
@@ -102,6 +96,20 @@ pub(super) fn of(node: &NodeRecord) -> Json {
     Json::from_map(&all)
 }
 
+/// The agent reads these options from `driver_internal_info` (`hardware.py`).
+fn erasing(deploy: &DeploySection) -> Map<String, Value> {
+    let options = json!({
+        "agent_enable_ata_secure_erase": deploy.enable_ata_secure_erase,
+        "agent_enable_nvme_secure_erase": deploy.enable_nvme_secure_erase,
+        "agent_continue_if_secure_erase_failed": deploy.continue_if_disk_secure_erase_fails,
+        "agent_erase_devices_iterations": deploy.shred_random_overwrite_iterations,
+        "agent_erase_devices_zeroize": deploy.shred_final_overwrite_with_zeros,
+        "agent_erase_skip_read_only": deploy.erase_skip_read_only,
+        "disk_erasure_concurrency": deploy.disk_erasure_concurrency,
+    });
+    options.as_object().cloned().unwrap_or_default()
+}
+
 /// A time as the API writes it.
 fn time(at: WallMs) -> Option<String> {
     let stamp = jiff::Timestamp::from_millisecond(i64::try_from(at.0).ok()?).ok()?;
@@ -123,7 +131,11 @@ mod tests {
         node.traits = vec!["CUSTOM_A".into()];
         node.interfaces.power = "redfish".into();
         node.kept.update(Kept::field("extra", &json!({"rack": 7})));
-        let document = of(&node).to_map();
+        let document = of(&node, &DeploySection::default()).to_map();
+        assert_eq!(
+            document["driver_internal_info"]["disk_erasure_concurrency"],
+            4
+        );
         for (key, value) in [
             ("created_at", json!("2026-11-22T04:40:57+00:00")),
             ("traits", json!(["CUSTOM_A"])),
@@ -131,14 +143,42 @@ mod tests {
             ("power_interface", json!("redfish")),
             ("provision_state", json!("enroll")),
             ("driver_info", json!({"redfish_password": "******"})),
-            (
-                "driver_internal_info",
-                json!({"disk_erasure_concurrency": 4}),
-            ),
             ("network_data", json!({})),
             ("owner", Value::Null),
         ] {
             assert_eq!(document.get(key), Some(&value), "{key}");
         }
+    }
+
+    #[test]
+    fn the_real_agent_erases_as_configured() {
+        let erased = |deploy: &DeploySection| {
+            let node = NodeRecord::new(NodeId(Uuid::from_u128(7)), "ipmi".into(), WallMs(0));
+            let script = include_str!("../../tests/agent/erase.py");
+            let mut python = std::process::Command::new("python3");
+            let ran = python
+                .args(["-c", script, of(&node, deploy).as_str()])
+                .output()
+                .unwrap();
+            assert!(ran.status.success(), "{ran:?}");
+            String::from_utf8(ran.stdout).unwrap()
+        };
+        let mut deploy = DeploySection::default();
+        assert_eq!(
+            erased(&deploy),
+            "sda: error; nvme0n1: error; read-only: error\n"
+        );
+        deploy.enable_ata_secure_erase = false;
+        deploy.erase_skip_read_only = true;
+        assert_eq!(
+            erased(&deploy),
+            "sda: zeros; nvme0n1: error; read-only: kept\n"
+        );
+        deploy.continue_if_disk_secure_erase_fails = true;
+        deploy.shred_final_overwrite_with_zeros = false;
+        assert_eq!(
+            erased(&deploy),
+            "sda: random; nvme0n1: random; read-only: kept\n"
+        );
     }
 }

@@ -6,7 +6,7 @@ use crate::boot::{BootFile, Parameters, RamdiskFiles};
 use crate::config_drive::ConfigDrive;
 use crate::image::ImageRules;
 use crate::serve::{Attempt, Attempts};
-use baton_config::sections::CollectLogs;
+use baton_config::sections::{CollectLogs, DeploySection};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::machine::{FirmwareFile, FirmwareSource};
@@ -37,6 +37,7 @@ pub(super) struct Options {
     pub(super) discovers: bool,
     pub(super) rules: ImageRules,
     pub(super) collect: CollectLogs,
+    pub(super) deploy: DeploySection,
 }
 
 /// What the records say about machines that boot.
@@ -160,7 +161,7 @@ impl Records {
             Json::from_map(&map)
         });
         NodeDocument {
-            node: document::of(node),
+            node: document::of(node, &self.options.deploy),
             ports: ports.collect(),
         }
     }

@@ -24,7 +24,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::LESSEE;
 use baton_model::object::{Kind, runbook, volume};
 use baton_model::port::node::NodeRequest;
-use chooser::{Chooser, check_children, check_choice};
+use chooser::{Chooser, check_allowed, check_children, check_choice};
 use serde_json::{Map, Value};
 use sha_crypt::{PasswordHasher as _, ShaCrypt};
 
@@ -72,6 +72,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     }
     let mut arguments = arguments.into_map();
     let chooser = expand(&cluster, &call, &node, verb, &mut arguments)?;
+    check_allowed(&cluster, &arguments)?;
     check_children(&cluster, &call, &node, &arguments, chooser)?;
     if let Some(Value::String(password)) = arguments.remove("rescue_password") {
         let hash = hash(&password, &*cluster.env.entropy)?;

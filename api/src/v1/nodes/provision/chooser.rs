@@ -7,7 +7,7 @@ use crate::http::policy::Action;
 use crate::http::query::Arguments;
 use baton_model::ids::NodeId;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{is_for_children, named_children};
+use baton_model::node::steps::{Flow, is_for_children, named_children};
 use serde_json::{Map, Value};
 
 /// Lists of steps, and the rule for callers who choose them instead of taking a runbook (Ironic `api/controllers/v1/node.py`,
@@ -51,12 +51,45 @@ impl Chooser {
             call.access.check_also(action, || whose(node))?;
         }
         for step in steps {
-            let text = |key: &str| step.get(key).and_then(Value::as_str).unwrap_or_default();
-            let name = format!("{}.{}", text("interface"), text("step"));
-            call.access.check_step(&name, || whose(node))?;
+            call.access.check_step(&name(step), || whose(node))?;
         }
         Ok(())
     }
+}
+
+/// A step as policies and options name it.
+fn name(step: &Value) -> String {
+    let text = |key: &str| step[key].as_str().unwrap_or_default();
+    format!("{}.{}", text("interface"), text("step"))
+}
+
+/// Whether the configuration lets anybody ask for these steps, which include those of runbooks and templates.
+pub(super) fn check_allowed(
+    cluster: &Cluster,
+    arguments: &Map<String, Value>,
+) -> Result<(), ApiError> {
+    for (flow, disallowed) in &cluster.options().disallowed_steps {
+        let (deploys, flow) = (*flow == Flow::Deploy, flow.as_str());
+        let lists = [
+            arguments.get(&format!("{flow}_steps")),
+            arguments.get("template_steps").filter(|_| deploys),
+        ];
+        let steps = lists
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_array)
+            .flatten();
+        // This priority asks to leave a deploy step out.
+        let mut names = steps
+            .filter(|step| !deploys || step["priority"] != 0)
+            .map(name);
+        if let Some(step) = names.find(|name| disallowed.contains(name)) {
+            return Err(ApiError::bad(format!(
+                "The {flow} step '{step}' is not allowed: it is listed in [api]disallow_{flow}_steps."
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Whether the caller may choose the steps that he names.
