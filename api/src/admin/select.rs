@@ -12,6 +12,7 @@ use baton_model::object::Kind;
 use baton_model::state::ClusterState;
 use std::collections::HashSet;
 use std::net::IpAddr;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 /// Words that are read at most: a list of names may be long.
@@ -29,6 +30,8 @@ pub(super) struct Selector {
     names: Vec<String>,
     /// Those of the names that may be something else of a node.
     marks: Vec<Mark>,
+    /// Those that are patterns for UUIDs; known when the first node is looked at.
+    of_uuids: OnceLock<Vec<String>>,
     tests: Vec<Test>,
 }
 
@@ -238,13 +241,36 @@ impl Selector {
         is_former.then(|| format!("`{FORMER}=` is now called `conductor=`"))
     }
 
+    /// A pattern means UUIDs only if no name fits it: `db*` must not switch one in 256 of the web servers.
+    fn of_uuids(&self, state: &ClusterState) -> &[String] {
+        self.of_uuids.get_or_init(|| {
+            let may_be = |word: &&String| {
+                word.contains('*')
+                    && word
+                        .chars()
+                        .all(|c| c.is_ascii_hexdigit() || "*-".contains(c))
+            };
+            let fits_no_name = |word: &&String| {
+                let mut names = state.nodes().filter_map(|node| node.name.as_deref());
+                !names.any(|name| is_like(word, &name.to_lowercase()))
+            };
+            self.names
+                .iter()
+                .filter(may_be)
+                .filter(fits_no_name)
+                .cloned()
+                .collect()
+        })
+    }
+
     /// Whether it means this node.
     pub(super) fn fits(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
         let is_named = || {
             let name = node.name.as_deref().unwrap_or_default().to_lowercase();
-            let is_one = |text: &str| self.names.iter().any(|wanted| is_like(wanted, text));
-            is_one(&name)
-                || is_one(&node.id.to_string())
+            let is_one =
+                |words: &[String], text: &str| words.iter().any(|word| is_like(word, text));
+            is_one(&self.names, &name)
+                || is_one(self.of_uuids(state), &node.id.to_string())
                 || self.marks.iter().any(|mark| mark.is_of(state, node))
         };
         (self.names.is_empty() || is_named())

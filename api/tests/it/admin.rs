@@ -767,3 +767,16 @@ async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_pattern_for_names_selects_no_node_by_its_uuid() {
+    let world = World::new();
+    world.enroll("db-1").await;
+    let web = json!({"driver": "fake-hardware", "name": "web-1", "uuid": "db7f0000-0000-4000-8000-000000000000"});
+    world.post("/v1/nodes", web).await.expect(201);
+    let api = admin(&world);
+    for (pattern, name) in [("db*", "db-1"), ("db7f*", "web-1")] {
+        let found = get(&api, &format!("/admin/v1/fleet?select={pattern}")).await;
+        assert_eq!(found["name"], json!([name]));
+    }
+}
