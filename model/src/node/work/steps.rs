@@ -407,9 +407,15 @@ impl WorkKind for Steps {
         let step = progress.running();
         let wrong = match step.and_then(|step| steps::kind(view.node, self.flow, step)) {
             Some(StepKind::Bios(BiosChange::Apply)) => {
-                let wanted = step
+                let mut wanted = step
                     .and_then(|step| bios::wanted(step).ok())
                     .unwrap_or_default();
+                if heard.is_last {
+                    // A password is always sent, and always read as null.
+                    let has =
+                        Value::Object(found.bios.as_ref().map(Json::to_map).unwrap_or_default());
+                    wanted.retain(|name, _| has[name].get("value") != Some(&Value::Null));
+                }
                 bios::unapplied(&wanted, found.bios.as_ref()).join(", ")
             }
             Some(StepKind::Bios(BiosChange::Reset)) if found.reset_pending => {

@@ -86,6 +86,20 @@ fn settings_are_told_the_machine_restarts_and_they_are_read_back() {
 }
 
 #[test]
+fn a_password_is_set_although_it_cannot_be_read_back() {
+    let mut world = World::new(redfish);
+    world.findings.bios = Json::parse(r#"{"SetupPassword": {"value": null}}"#).ok();
+    let set = steps(
+        "apply_configuration",
+        &json!([{"name": "SetupPassword", "value": "x"}]),
+    );
+    assert_eq!(world.verb(Verb::Clean, set), Ok(NodeAnswer::Accepted));
+    world.advance(Duration::from_secs(60));
+    assert_eq!(world.state(), ProvisionState::Manageable);
+    assert!(matches!(world.commands()[0], BmcCommand::ApplyBios(_)));
+}
+
+#[test]
 fn settings_that_are_there_already_restart_nothing() {
     let mut world = World::new(redfish);
     world.findings = findings("True");
