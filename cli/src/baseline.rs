@@ -55,8 +55,8 @@ impl BaselineArgs {
             state if !["manageable", "available", "active"].contains(&state) => {
                 Some("not manageable, available or active")
             }
+            _ if node.is_in_maintenance => Some("in maintenance"),
             _ if self.select.contains(&node.name) => None,
-            _ if node.is_in_maintenance => Some("in maintenance and not named"),
             _ if node.is_protected => Some("protected and not named"),
             "active" if !self.active => Some("active and not named (see --active)"),
             _ => None,
@@ -124,6 +124,10 @@ impl Operator {
         self.get(&format!("/admin/v1/baselines?{query}")).await
     }
 
+    async fn steps_of(&self, runbook: &str) -> Result<Value, ClientError> {
+        Ok(self.get(&format!("/v1/runbooks/{runbook}")).await?["steps"].take())
+    }
+
     async fn read_firmware(&self, node: &Node) -> Result<(), ClientError> {
         let path = format!("/admin/v1/nodes/{}/firmware/read", node.name);
         self.post(&path, json!({})).await.map(drop)
@@ -153,8 +157,8 @@ impl Operator {
         Err(ClientError::new(format!("{state}: {error}")))
     }
 
-    /// Runs the runbook on one machine, checks the result, and brings the node back to its state.
-    async fn conform(&self, node: &Node, runbook: &str) -> Result<(), ClientError> {
+    /// Runs the runbook on one machine, checks the result, and brings the node back to its state. `steps`: those that the user has agreed to.
+    async fn conform(&self, node: &Node, runbook: &str, steps: &Value) -> Result<(), ClientError> {
         // Its turn may come hours after the question.
         let now = self.get(&format!("/v1/nodes/{}", node.name)).await?;
         let is_available = node.state == "available";
@@ -165,6 +169,18 @@ impl Operator {
             return Err(ClientError::new(
                 "left alone: its state has changed since it was selected",
             ));
+        }
+        if self.steps_of(runbook).await? != *steps {
+            return Err(ClientError::new(
+                "left alone: the runbook has changed since the question",
+            ));
+        }
+        let matches = async || {
+            let report = self.compare(Some(runbook), &word(&now["uuid"])).await?;
+            Ok::<_, ClientError>(report["baselines"][0]["matching"]["count"] == 1)
+        };
+        if matches().await? {
+            return Ok(());
         }
         if is_available {
             if !now["instance_uuid"].is_null() {
@@ -183,8 +199,7 @@ impl Operator {
         self.provision_until(node, json!({"target": verb, "runbook": runbook}), end)
             .await?;
         self.read_firmware(node).await?;
-        let after = self.compare(Some(runbook), &word(&now["uuid"])).await?;
-        if after["baselines"][0]["matching"]["count"] != 1 {
+        if !matches().await? {
             return Err(ClientError::new(format!(
                 "the runbook has run, but the machine still differs; the node is {end}"
             )));
@@ -311,6 +326,7 @@ impl Operator {
             tell("nothing was done");
             return Ok(());
         }
+        let steps = self.steps_of(&runbook).await?;
         if !args.yes && !confirm(&question(&format!("run {runbook} and restart"), &nodes)) {
             return Err(ClientError::new("nothing was done"));
         }
@@ -320,7 +336,7 @@ impl Operator {
         };
         pace.run(
             &nodes,
-            async |node| Box::pin(self.conform(node, &runbook)).await,
+            async |node| Box::pin(self.conform(node, &runbook, &steps)).await,
             tell,
         )
         .await

@@ -40,6 +40,9 @@ const LEAVE_LIMIT: Duration = Duration::from_secs(90);
 /// What is said to somebody who has shown neither a token nor a password.
 const NEEDS_LOGIN: &str = " Run `baton` on the machine of this conductor, with its configuration and as the same user, or set `[admin] token`.";
 
+/// Work goes on while the conductor that is asked about it restarts, which takes less than this.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// The admin endpoint of one conductor.
@@ -162,11 +165,14 @@ impl Operator {
         rests: impl Fn(&Value) -> bool,
     ) -> Result<Value, ClientError> {
         let deadline = Instant::now() + limit;
+        let mut answered = Instant::now();
         while Instant::now() < deadline {
             // What was asked for is in the record when the request is accepted.
-            let shown = self.get(path).await?;
-            if rests(&shown) {
-                return Ok(shown);
+            match self.get(path).await {
+                Ok(shown) if rests(&shown) => return Ok(shown),
+                Ok(_) => answered = Instant::now(),
+                Err(error) if answered.elapsed() > SILENCE_MAX => return Err(error),
+                Err(_) => {}
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -308,5 +314,37 @@ fn reachable(listen: SocketAddr) -> SocketAddr {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), listen.port())
     } else {
         listen
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{BufRead as _, BufReader, Write as _};
+
+    #[tokio::test]
+    async fn a_wait_outlasts_a_conductor_that_restarts() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        std::thread::spawn(move || {
+            drop(listener.accept());
+            for status in [503, 200] {
+                let (mut stream, _) = listener.accept().unwrap();
+                BufReader::new(&stream)
+                    .lines()
+                    .map(Result::unwrap)
+                    .find(String::is_empty);
+                write!(
+                    stream,
+                    "HTTP/1.0 {status} \r\ncontent-length: 3\r\n\r\n{status}"
+                )
+                .unwrap();
+            }
+        });
+        let operator = Operator::new(&Config::default(), Some(&address)).unwrap();
+        assert_eq!(
+            operator.until("/", SILENCE_MAX, |_| true).await.unwrap(),
+            200
+        );
     }
 }

@@ -70,7 +70,12 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
         true,
         &["nothing was done"],
     );
-    let left = [row, "--active): sim-00003", "not named: sim-00005"];
+    let left = [row, "--active): sim-00003", "maintenance: sim-00005"];
+    baton(
+        "--apply CUSTOM_WEB sim-00005",
+        true,
+        &["no machine is to be changed"],
+    );
     baton("--apply CUSTOM_WEB *", true, &left);
     reaches("sim-00004", "available");
     baremetal("node set sim-00003 --protected");
@@ -111,6 +116,13 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
     baremetal("node reboot sim-00004");
     reaches("sim-00004", "available");
     baton("--read sim-00004", true, &["ProcVirtualization False true"]);
+
+    baremetal(r#"runbook set CUSTOM_WEB --extra baseline={"untold":"1"}"#);
+    baton(
+        "--apply CUSTOM_WEB sim-00004",
+        true,
+        &["untold (missing)", "no machine is to be changed"],
+    );
 
     // No step brings this version, so the second machine is not tried.
     baremetal(r#"runbook set CUSTOM_WEB --extra baseline={"bmc":"99"}"#);

@@ -95,6 +95,8 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
                 continue;
             }
             differs = true;
+            // No firmware is written because a BMC has not told a version.
+            is_known &= found.is_some() || !one.is_firmware;
             let found = found.as_deref().map(short);
             if values.len() < VALUES_MAX || values.contains_key(&found) {
                 values.entry(found).or_default().add(node, NAMES_MAX);

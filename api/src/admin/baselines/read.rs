@@ -64,6 +64,17 @@ pub(in crate::admin) async fn now(
     if let NodeAnswer::Machine(answer) = asked.await?
         && let Answer::Firmware(found) = *answer
     {
+        let had_settings = admin
+            .ports
+            .state
+            .read()
+            .objects()
+            .get(Kind::Bios, node.id.0)
+            .is_some();
+        if had_settings && found.bios.is_none() && &*node.interfaces.bios == "redfish" {
+            let text = "The BMC shows no BIOS settings now, so the recorded ones may be old.";
+            return Err(AdminError::new(StatusCode::BAD_GATEWAY, text));
+        }
         for _ in 0..LOOKS_MAX {
             if is_recorded(&admin, &node, &found) {
                 return Ok(Reply::accepted(None));
