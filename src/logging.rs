@@ -48,7 +48,8 @@ fn parse(filter: &str) -> anyhow::Result<Targets> {
     } else {
         ",openraft=error,openraft::raft=off"
     };
-    format!("{filter}{quiet}")
+    // The SSH library logs packets, with passwords and keys in them.
+    format!("{filter}{quiet},russh=off")
         .parse()
         .with_context(|| format!("`log.level` is not a log filter: `{filter}`"))
 }

@@ -6,6 +6,7 @@
 //! over, and lets it go on. What became of such a command is added to `<file>.ended`.
 
 use baton_model::driver::BmcTarget;
+use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::{Answer, BmcError, Call};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
@@ -92,7 +93,7 @@ impl Machines for HeldWrites {
 
     fn console<'a>(
         &'a self,
-        target: &'a BmcTarget,
+        target: &'a ConsoleTarget,
         terminal: &'a dyn Terminal,
     ) -> BoxFuture<'a, ()> {
         self.inner.console(target, terminal)

@@ -1,9 +1,11 @@
 //! [`BmcClient`]: the production implementation of the [`Machines`] port. It looks at what kind of BMC a node has and hands
 //! the call to that protocol's client; no decision is made here.
 
+use crate::console::{logins::Logins, ssh};
 use crate::ipmi::IpmiClient;
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
+use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::{Answer, BmcError, Call};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
@@ -16,6 +18,7 @@ use std::time::Duration;
 pub struct BmcClient {
     redfish: RedfishClient,
     ipmi: Arc<IpmiClient>,
+    logins: Arc<Logins>,
 }
 
 impl BmcClient {
@@ -25,6 +28,7 @@ impl BmcClient {
         Self {
             redfish: RedfishClient::new(redfish),
             ipmi,
+            logins: Arc::default(),
         }
     }
 
@@ -63,12 +67,17 @@ impl Machines for BmcClient {
 
     fn console<'a>(
         &'a self,
-        target: &'a BmcTarget,
+        target: &'a ConsoleTarget,
         terminal: &'a dyn Terminal,
     ) -> BoxFuture<'a, ()> {
         match target {
-            BmcTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
-            BmcTarget::Redfish(_) | BmcTarget::Fake => Box::pin(async {}),
+            ConsoleTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
+            ConsoleTarget::Ssh(ssh) => Box::pin(ssh::console(
+                &self.redfish,
+                ssh,
+                self.logins.of(target),
+                terminal,
+            )),
         }
     }
 

@@ -6,6 +6,8 @@
 //! whatever a BMC sends is a value or a typed error.
 
 pub mod client;
+mod console;
 pub mod ipmi;
+mod reconnect;
 pub mod redfish;
 pub mod vendor;

@@ -8,6 +8,7 @@ mod commands;
 mod compute;
 mod configuration;
 mod console;
+mod console_redfish;
 mod deploy;
 mod dev;
 mod disabled;

@@ -9,7 +9,7 @@ mod shared;
 pub(crate) use shared::Consoles;
 
 use baton_model::console::Tenancy;
-use baton_model::driver::BmcTarget;
+use baton_model::driver::console::ConsoleTarget;
 use baton_model::ids::LogIndex;
 use line::Line;
 use shared::Task;
@@ -26,7 +26,7 @@ pub(crate) struct Console {
     pub(crate) tenancy: Tenancy,
     pub(crate) line: Arc<Line>,
     /// With the reason for its login: a refused one is not repeated without a new reason.
-    session: Option<(BmcTarget, LogIndex, Task)>,
+    session: Option<(ConsoleTarget, LogIndex, Task)>,
     boot: Option<Task>,
     /// While it is enabled, with `ipmi_terminal_port`.
     port: Option<(Option<u16>, Task)>,
@@ -100,7 +100,7 @@ impl Console {
     }
 
     /// Keeps a session with this BMC while somebody needs one. An error says why there must be none.
-    pub(crate) fn connect(&mut self, target: Result<BmcTarget, String>, login: LogIndex) {
+    pub(crate) fn connect(&mut self, target: Result<ConsoleTarget, String>, login: LogIndex) {
         match target {
             Ok(_) if self.boot.is_none() && self.port.is_none() => self.session = None,
             Ok(target) => {

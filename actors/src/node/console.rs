@@ -4,7 +4,8 @@ use super::{Ask, NodeActor};
 use crate::console::Console;
 use actix::{AsyncContext as _, Context, ResponseFuture};
 use baton_model::console::{Tenancy, is_enabled};
-use baton_model::driver::{BmcTarget, ipmi};
+use baton_model::driver::console::{ConsoleTarget, IPMI};
+use baton_model::driver::ipmi;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::RequestId;
 use baton_model::node::edit::Refused;
@@ -12,7 +13,6 @@ use baton_model::node::ramdisk::Ramdisk;
 use baton_model::pool::MachineKey;
 use baton_model::port::console::ConsoleRequest;
 use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest, PRINTS};
-use std::sync::Arc;
 
 impl NodeActor {
     /// Has a session while the console is enabled or the machine boots the ramdisk, and only then: a BMC has few sessions.
@@ -29,7 +29,11 @@ impl NodeActor {
         let Some(all) = self.shared.consoles.get().filter(|_| is_needed) else {
             return;
         };
-        let target = self.console_target();
+        let target = self.console_target(if enabled {
+            &record.interfaces.console
+        } else {
+            IPMI
+        });
         let console = self
             .console
             .get_or_insert_with(|| Box::new(Console::new(all.clone(), Tenancy::of(&record))));
@@ -52,16 +56,18 @@ impl NodeActor {
         self.shared.state.read().owner(self.core.record()) == Some(self.shared.lease.me())
     }
 
-    /// The BMC by its `ipmi_*` keys, whatever the power interface is; or why it must be left alone.
-    fn console_target(&self) -> Result<BmcTarget, String> {
+    /// The BMC by the keys of this console interface, whatever the power interface is; or why it must be left alone.
+    fn console_target(&self, interface: &str) -> Result<ConsoleTarget, String> {
         let record = self.core.record();
         if record.login_refused.is_some() {
             return Err("the BMC has refused the login; correct driver_info".to_owned());
         }
-        let target = ipmi::parse(self.id, &record.driver_info.to_map());
-        let target = BmcTarget::Ipmi(Arc::new(target.map_err(|error| error.to_string())?));
+        let target = ConsoleTarget::parse(self.id, interface, &record.driver_info.to_map())
+            .map_err(|error| error.to_string())?;
         let state = self.shared.state.read();
-        match MachineKey::of(self.id, &target).and_then(|machine| state.rival(machine, self.id)) {
+        match MachineKey::of(self.id, &target.bmc())
+            .and_then(|machine| state.rival(machine, self.id))
+        {
             Some(_) => Err("another node has the same BMC address".to_owned()),
             None => Ok(target),
         }

@@ -95,6 +95,7 @@ impl Bmc {
                 counters: Counters::default(),
                 contacts: Contacts::default(),
                 rests_until: Mono(0),
+                ssh_port: None,
                 draw: Draw::new(blueprint.seed, u64::from(number)),
             },
             ipmi: IpmiFace::default(),

@@ -156,6 +156,8 @@ pub struct Core {
     pub contacts: Contacts,
     /// Until then it refuses to switch the machine on.
     pub rests_until: Mono,
+    /// The port of its SSH server, if it has one.
+    pub ssh_port: Option<u16>,
     /// Its chance.
     pub draw: Draw,
 }

@@ -33,6 +33,7 @@ pub mod journal;
 pub mod machine;
 pub mod redfish;
 mod sensors;
+mod serial;
 pub mod switch;
 
 pub use account::Account;

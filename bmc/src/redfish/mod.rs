@@ -17,6 +17,7 @@ mod boot;
 mod calls;
 mod change;
 mod config;
+pub(crate) mod console;
 mod conversation;
 mod delivery;
 mod drive;

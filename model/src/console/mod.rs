@@ -8,17 +8,21 @@ pub use filter::Filter;
 pub use history::History;
 pub use screen::Screen;
 
+use crate::driver::console::{IPMI, SSH};
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use uuid::Uuid;
 
-/// The `console_interface` for serial over LAN. It has Ironic's name, although baton runs neither program.
-pub const SERIAL: &str = "ipmitool-socat";
+/// Whether the node has a console interface that baton serves.
+#[must_use]
+pub fn is_served(node: &NodeRecord) -> bool {
+    matches!(&*node.interfaces.console, IPMI | SSH)
+}
 
-/// Whether the node has a serial console that is enabled.
+/// Whether the node has such a console, and it is enabled.
 #[must_use]
 pub fn is_enabled(node: &NodeRecord) -> bool {
-    node.console_enabled && &*node.interfaces.console == SERIAL
+    node.console_enabled && is_served(node)
 }
 
 /// Who has a machine. When it changes, the history and all connections of its console end.

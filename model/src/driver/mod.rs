@@ -1,5 +1,6 @@
 //! What a node's `driver_info` means: parsed once, checked with Ironic's texts, never touching the network.
 
+pub mod console;
 pub mod ipmi;
 pub mod python;
 pub mod redfish;
@@ -35,10 +36,13 @@ impl BmcTarget {
     }
 }
 
-/// Each password of a `driver_info`, with the keys that say where it is sent.
+/// Each password of a `driver_info`, with the keys that say where it is sent, or what is run with it.
 pub const PASSWORDS: [(&str, &[&str]); 2] = [
     ("ipmi_password", &["ipmi_address", "ipmi_port"]),
-    ("redfish_password", &["redfish_address"]),
+    (
+        "redfish_password",
+        &["redfish_address", "redfish_ssh_port", "redfish_ssh_command"],
+    ),
 ];
 
 /// Why a `driver_info` cannot be used. The text is Ironic's, to the letter.

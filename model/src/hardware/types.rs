@@ -1,7 +1,7 @@
 //! The tables: every hardware type with the interfaces it supports, and the `driver_info` keys of each interface.
 
 use super::Slot;
-use crate::driver::{ipmi, redfish};
+use crate::driver::{console, ipmi, redfish};
 
 /// A hardware type: what `driver` of a node names.
 #[derive(Debug)]
@@ -127,7 +127,7 @@ const fn redfish_hardware(slot: Slot) -> &'static [&'static str] {
         Slot::Raid => &["redfish", "no-raid", "agent"],
         Slot::Vendor => &["redfish", "no-vendor"],
         // Not in Ironic, and so never the default: most of these BMCs also speak IPMI.
-        Slot::Console => &["no-console", "ipmitool-socat"],
+        Slot::Console => &["no-console", "ipmitool-socat", "redfish-ssh"],
         Slot::Deploy | Slot::Network | Slot::Rescue | Slot::Storage => generic(slot),
     }
 }
@@ -195,6 +195,7 @@ pub(super) fn properties_of(
         (_, "ipmitool" | "ipmitool-socat") => ipmi::properties(),
         (_, "redfish" | "redfish-virtual-media" | "redfish-https") => redfish::properties(),
         (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => RAMDISK,
+        (Slot::Console, "redfish-ssh") => console::SSH_PROPERTIES,
         (Slot::Rescue, "agent") => RESCUE,
         (Slot::Vendor, "fake") => FAKE_VENDOR,
         (Slot::Deploy | Slot::Inspect | Slot::Power | Slot::Rescue, "fake") => FAKE_ANY,

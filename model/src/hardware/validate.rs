@@ -1,6 +1,7 @@
 //! `GET /v1/nodes/{node}/validate`: would each interface of a node work, judged by its record alone.
 
 use super::Slot;
+use crate::driver::console::ConsoleTarget;
 use crate::driver::python::is_truthy;
 use crate::driver::{DriverInfoError, ipmi, redfish};
 use crate::node::boot::wants_secure_boot;
@@ -86,6 +87,7 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         (Slot::Console, "ipmitool-shellinabox")
         | (Slot::Boot, "redfish-https") => not_implemented(node, slot, name),
         (_, "ipmitool" | "ipmitool-socat") => Validation::of(ipmi::parse(node.id, &info())),
+        (Slot::Console, "redfish-ssh") => Validation::of(ConsoleTarget::parse(node.id, name, &info())),
         (_, "redfish") => Validation::of(redfish::parse(node.id, &info())),
         (Slot::Boot, "redfish-virtual-media") => {
             match Validation::of(redfish::parse(node.id, &info())) {

@@ -6,6 +6,7 @@
 use super::BoxFuture;
 use super::console::Terminal;
 use crate::driver::BmcTarget;
+use crate::driver::console::ConsoleTarget;
 use crate::machine::{Answer, BmcError, Call};
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ pub trait Machines: Send + Sync {
 
     /// Keeps the serial console of the machine connected to a terminal until the future is dropped. It ends if the BMC has no
     /// console, or refuses the login.
-    fn console<'a>(&'a self, _: &'a BmcTarget, _: &'a dyn Terminal) -> BoxFuture<'a, ()> {
+    fn console<'a>(&'a self, _: &'a ConsoleTarget, _: &'a dyn Terminal) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
 

@@ -108,7 +108,7 @@ export const serialConsole = (node) => {
     show(record) {
       // While a conductor is taken over, the screen stays and keeps the keyboard.
       if (!record) return;
-      root.hidden = record.console_interface !== 'ipmitool-socat';
+      root.hidden = !['ipmitool-socat', 'redfish-ssh'].includes(record.console_interface);
       enabled = !root.hidden && record.console_enabled;
       [open.hidden, status.hidden] = [!enabled, !enabled];
       toggle.textContent = enabled ? 'Disable the console' : 'Enable the console';

@@ -6,8 +6,8 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::out::time;
 use crate::http::reply::Reply;
-use baton_model::console::{SERIAL, is_enabled};
-use baton_model::driver::ipmi;
+use baton_model::console::is_enabled;
+use baton_model::driver::console::{ConsoleTarget, IPMI, SSH};
 use baton_model::hardware::check_enabled;
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
@@ -33,7 +33,7 @@ pub(super) fn check_interface(
     interface: &str,
 ) -> Result<(), ApiError> {
     match (driver, interface) {
-        ("redfish", SERIAL) => check_level(cluster),
+        ("redfish", IPMI | SSH) => check_level(cluster),
         _ => Ok(()),
     }
 }
@@ -82,7 +82,7 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let info = match &*node.interfaces.console {
         "" | "no-console" => return Err(unsupported(&node, "console").into()),
         "fake" if node.console_enabled => json!({}),
-        SERIAL if node.console_enabled && check_level(&cluster).is_ok() => {
+        IPMI | SSH if node.console_enabled && check_level(&cluster).is_ok() => {
             match ask(&cluster, &call, &node, ConsoleRequest::Url).await? {
                 ConsoleAnswer::Url(Some(url)) => json!({"type": "socat", "url": url}),
                 // Nova then tells its user that there is no serial console.
@@ -102,13 +102,17 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     cluster
         .edit(&call, |node| {
             match &*node.interfaces.console {
-                SERIAL if enabled => {
+                IPMI | SSH if enabled => {
                     check_level(&cluster)?;
                     check_enabled(node, &cluster.options().enabled)?;
-                    ipmi::parse(node.id, &node.driver_info.to_map())
-                        .map_err(|error| ApiError::bad(error.to_string()))?;
+                    ConsoleTarget::parse(
+                        node.id,
+                        &node.interfaces.console,
+                        &node.driver_info.to_map(),
+                    )
+                    .map_err(|error| ApiError::bad(error.to_string()))?;
                 }
-                SERIAL | "fake" => {}
+                IPMI | SSH | "fake" => {}
                 // Its interface was changed while it was enabled.
                 _ if node.console_enabled && !enabled => {}
                 _ => return Err(unsupported(node, "console").into()),

@@ -5,6 +5,7 @@ pub mod config;
 mod http;
 mod place;
 mod shared;
+mod ssh;
 mod tls;
 mod udp;
 
@@ -155,6 +156,7 @@ impl Farm {
             switched: AtomicBool::new(false),
             switch: Mutex::new(None),
         });
+        ssh::announce(&shared);
         shared.set_switch(config.switch);
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();

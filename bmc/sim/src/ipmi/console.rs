@@ -1,8 +1,8 @@
-//! The serial console of a simulated machine (§15, §24). One session has it at a time. The machine echoes what is typed, and
-//! answers Enter with a login prompt; it prints nothing by itself.
+//! The serial console of a simulated machine (§15, §24). One session has it at a time.
 
 use super::session::{Phase, Sessions};
 use crate::core::Core;
+use crate::serial::echo_of;
 use baton_bmc::ipmi::wire::code::CompletionCode;
 use baton_bmc::ipmi::wire::console::ConsolePacket;
 use baton_bmc::ipmi::wire::message::{NetFn, Request};
@@ -67,11 +67,7 @@ impl Serial {
         let (mut text, mut accepted) = (Vec::new(), 0);
         for key in typed.text.iter().take(KEYS_MAX) {
             accepted += 1;
-            text.extend_from_slice(match key {
-                b'\r' => b"\r\n\x1b[32msimulated\x1b[m login: ",
-                0x08 | 0x7F => b"\x08 \x08",
-                key => std::slice::from_ref(key),
-            });
+            text.extend_from_slice(echo_of(key));
         }
         let echo = ConsolePacket {
             number: typed.number,

@@ -238,6 +238,11 @@ impl RedfishFace {
             (("Systems", None, None), _) => only_get(request, || {
                 collection(prefix, "ComputerSystem", "Systems", person.system)
             }),
+            (("Managers", Some(id), Some("NetworkProtocol")), (None, None))
+                if id == person.manager =>
+            {
+                only_get(request, || resource::protocols(core, prefix))
+            }
             (("Managers", None, None), _) => only_get(request, || {
                 collection(prefix, "Manager", "Managers", person.manager)
             }),

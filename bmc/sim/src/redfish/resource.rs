@@ -49,6 +49,15 @@ pub(super) fn collection(prefix: &str, kind: &str, place: &str, id: &str) -> Val
     })
 }
 
+pub(super) fn protocols(core: &Core, prefix: &str) -> Value {
+    json!({
+        "@odata.id": format!("{prefix}{ROOT}/Managers/{}/NetworkProtocol", core.personality.manager),
+        "@odata.type": "#ManagerNetworkProtocol.v1_5_0.ManagerNetworkProtocol",
+        "Id": "NetworkProtocol", "Name": "Manager Network Protocol",
+        "SSH": {"ProtocolEnabled": core.ssh_port.is_some(), "Port": core.ssh_port.unwrap_or(0)},
+    })
+}
+
 pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value {
     let p = core.personality;
     let mut shown = json!({
@@ -58,6 +67,7 @@ pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value
         "Manufacturer": p.vendor, "Model": p.model, "FirmwareVersion": updated.unwrap_or(p.firmware),
         "Actions": {"#Manager.Reset": {"target": format!("{prefix}{ROOT}/Managers/{}/Actions/Manager.Reset", p.manager)}},
         "PowerState": "On", "Status": {"State": "Enabled", "Health": "OK"},
+        "NetworkProtocol": {"@odata.id": format!("{prefix}{ROOT}/Managers/{}/NetworkProtocol", p.manager)},
         "VirtualMedia": {"@odata.id": format!("{prefix}{ROOT}/Managers/{}/VirtualMedia", p.manager)},
         "Links": {"ManagerForServers": [{"@odata.id": format!("{prefix}{ROOT}/Systems/{}", p.system)}]},
     });

@@ -9,6 +9,7 @@ use crate::ipmi::session::{
 use crate::ipmi::wire::DATAGRAM_MAX;
 use crate::ipmi::wire::packet::decode;
 use crate::ipmi::wire::raw::RawCommand;
+use crate::reconnect::keep_connected;
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::env::Mono;
 use baton_model::machine::BmcError;
@@ -25,10 +26,6 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 const BUDGET: Duration = Duration::from_secs(10);
 /// Silence after which the session is checked. A BMC ends it after a minute (§6.12.15), and tells nobody of a restart.
 const PROVE_EVERY: Duration = Duration::from_secs(10);
-/// Before the second try. It doubles up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Short beside the minutes that a BMC takes to restart.
-const PAUSE_MAX: Duration = Duration::from_secs(20);
 /// Keys in one packet: what the smallest buffers hold, and 3 KB/s at a round trip of 10 ms.
 const KEYS_MAX: usize = 32;
 /// Until keys are sent again. A BMC may hold its receipt back for some 100 ms, to send it with the echo.
@@ -40,33 +37,16 @@ impl IpmiClient {
     /// Keeps the console connected to `terminal` until the future is dropped. It ends if the BMC has no serial console, or refuses
     /// the login: more attempts could lock the user out.
     pub async fn console(&self, target: &Arc<IpmiTarget>, terminal: &dyn Terminal) {
-        let mut pause = PAUSE_MIN;
-        loop {
-            let began = Instant::now();
-            let session = async {
-                let address = self
-                    .address(target, refusal(target), &mut { BUDGET })
-                    .await?;
-                let mut console = Console::open(target, address, self.rng()).await?;
-                console.activate(terminal).await?;
-                terminal.connected(Ok(()));
-                console.relay(terminal).await
-            };
-            let Err(error) = session.await;
-            tracing::debug!(%error, "a serial console is not connected");
-            terminal.connected(Err(&error));
-            if matches!(
-                error,
-                BmcError::Unsupported { .. } | BmcError::Refused { .. }
-            ) {
-                return;
-            }
-            if began.elapsed() > PAUSE_MAX {
-                pause = PAUSE_MIN;
-            }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
-        }
+        keep_connected(terminal, || async {
+            let address = self
+                .address(target, refusal(target), &mut { BUDGET })
+                .await?;
+            let mut console = Console::open(target, address, self.rng()).await?;
+            console.activate(terminal).await?;
+            terminal.connected(Ok(()));
+            console.relay(terminal).await
+        })
+        .await;
     }
 }
 

@@ -54,6 +54,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("actix", &["baton-actors"]),
     ("actix-rt", &["baton-actors", "baton"]),
     ("amqprs", &["baton-compute"]),
+    ("russh", &["baton-bmc", "baton-bmc-sim"]),
     ("axum", &["baton-api", "baton-bmc-sim"]),
     ("flate2", &["baton-deploy"]),
 ];

@@ -7,7 +7,7 @@ use super::config::Layout;
 use super::place::{Place, ordinal_of};
 use super::tls::Tls;
 use super::udp::only_loopback;
-use super::{FarmError, Shared};
+use super::{FarmError, Shared, ssh};
 use crate::fault::FaultKind;
 use connection::{Caller, refuse_handshake, stay_silent};
 use socket2::{Domain, Protocol, Socket, Type};
@@ -213,16 +213,16 @@ impl Door {
                     stop.run_until_cancelled(refuse_handshake(stream)).await;
                 });
             }
-            Manner::Plain => {
-                self.tasks.spawn(async move {
-                    stop.run_until_cancelled(caller.serve(stream)).await;
-                });
-            }
-            Manner::Tls(config) => {
-                self.tasks.spawn(async move {
-                    stop.run_until_cancelled(caller.serve_tls(stream, config))
-                        .await;
-                });
+            Manner::Plain | Manner::Tls(_) => {
+                self.tasks.spawn(stop.run_until_cancelled_owned(async move {
+                    match (machine, ssh::is_spoken(&stream).await, manner) {
+                        (Some(machine), true, _) => drop(
+                            Box::pin(ssh::serve(Arc::clone(&caller.shared), machine, stream)).await,
+                        ),
+                        (.., Manner::Tls(config)) => caller.serve_tls(stream, config).await,
+                        _ => caller.serve(stream).await,
+                    }
+                }));
             }
         }
     }

@@ -1,0 +1,82 @@
+//! Which SSH port and which command lead to the serial console. In doubt there is none: a wrong guess is the shell of the BMC.
+
+use crate::redfish::console::Offer;
+use serde_json::Value;
+
+const SSH_PORT: u16 = 22;
+
+/// Completes the port and the command of `driver_info`. An empty command means that the port is the console.
+pub(super) fn entry<'a>(
+    offer: &'a Offer,
+    port: Option<u16>,
+    command: Option<&'a str>,
+) -> Result<(u16, &'a str), &'static str> {
+    let Offer {
+        serial,
+        shell,
+        vendor,
+        ..
+    } = offer;
+    if serial["ServiceEnabled"] == false {
+        return Err("SerialConsole.SSH is disabled in its settings");
+    }
+    let port_of = |service: &Value| u16::try_from(service["Port"].as_u64()?).ok();
+    let shell_port = port_of(shell).unwrap_or(SSH_PORT);
+    let named = port_of(serial).or(vendor.ssh.port);
+    let port = port.or(named).unwrap_or(shell_port);
+    let is_console =
+        named == Some(port) && port != shell_port && serial["SharedWithManagerCLI"] != true;
+    let command = command
+        .or(serial["ConsoleEntryCommand"]
+            .as_str()
+            .filter(|command| !command.trim().is_empty()))
+        .or(is_console.then_some(""))
+        .or(vendor.ssh.command.as_deref())
+        .ok_or("it names no command that opens the console over SSH; set redfish_ssh_command")?;
+    Ok((port, command))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::vendor::Vendor;
+    use serde_json::json;
+
+    #[test]
+    fn redfish_comes_before_the_vendor_and_a_bare_shell_is_never_chosen() {
+        let shared = json!({"Port": 23, "SharedWithManagerCLI": true});
+        for (vendor, serial, port, expected) in [
+            ("idrac", Value::Null, None, Some((2022, "console com2"))),
+            ("openbmc", Value::Null, None, Some((2200, ""))),
+            ("generic", json!({"Port": 2200}), None, Some((2200, ""))),
+            (
+                "xcc",
+                json!({"Port": 22, "ConsoleEntryCommand": "go"}),
+                None,
+                Some((22, "go")),
+            ),
+            ("ilo", shared.clone(), Some(24), Some((24, "vsp"))),
+            ("ilo", json!({"ServiceEnabled": false}), None, None),
+            ("openbmc", Value::Null, Some(22), None),
+            ("generic", shared, None, None),
+            (
+                "generic",
+                json!({"Port": 2022, "ConsoleEntryCommand": ""}),
+                None,
+                None,
+            ),
+        ] {
+            let offer = Offer {
+                vendor: Vendor::named(vendor).unwrap(),
+                serial,
+                shell: json!({"Port": 2022}),
+            };
+            assert_eq!(
+                entry(&offer, port, None).ok(),
+                expected,
+                "{vendor} {}",
+                offer.serial
+            );
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! The serial console over SSH: the connection, the host key and the login.
+
+use super::entry::entry;
+use super::logins::Login;
+use super::shell::{Failure, Shell};
+use super::tcp::interactive;
+use crate::reconnect::keep_connected;
+use crate::redfish::RedfishClient;
+use crate::redfish::console::host;
+use baton_model::driver::console::SshTarget;
+use baton_model::driver::redfish::{RedfishTarget, VerifyCa};
+use baton_model::machine::BmcError;
+use baton_model::port::console::Terminal;
+use russh::client::{self, AuthResult, Config, Handle, KeyboardInteractiveAuthResponse as Asked};
+use russh::keys::{HashAlg, PublicKeyOrCertificate};
+use russh::{MethodKind, kex};
+use socket2::{SockRef, Socket};
+use std::convert::Infallible;
+use std::net::Shutdown;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+/// For each of connecting, logging in and opening the console: as long as a slow Redfish request.
+const STEP_MAX: Duration = Duration::from_secs(30);
+/// Between two looks whether this conductor may take the console: about as long as a takeover.
+const PAUSE: Duration = Duration::from_secs(1);
+/// Rounds of a keyboard-interactive login: a notice, the password, another notice, and the verdict.
+const ROUNDS_MAX: usize = 4;
+
+/// The cheap ones first. The library's own list lacks the NIST curves, and prefers groups of 8,192 bits.
+const KEY_EXCHANGES: &[kex::Name] = &[
+    kex::CURVE25519,
+    kex::CURVE25519_PRE_RFC_8731,
+    kex::ECDH_SHA2_NISTP256,
+    kex::ECDH_SHA2_NISTP384,
+    kex::ECDH_SHA2_NISTP521,
+    kex::DH_G14_SHA256,
+    kex::DH_G16_SHA512,
+    kex::DH_GEX_SHA256,
+    kex::EXTENSION_OPENSSH_STRICT_KEX_AS_CLIENT,
+];
+
+/// Keeps the console connected to `terminal` until the future is dropped, or only an operator can help.
+pub(crate) async fn console(
+    redfish: &RedfishClient,
+    target: &Arc<SshTarget>,
+    login: Login<'_>,
+    terminal: &dyn Terminal,
+) {
+    let bmc = host(&target.redfish);
+    keep_connected(terminal, || {
+        login.guard(bmc, async {
+            let Err(error) = Box::pin(session(redfish, target, login, terminal)).await;
+            Err::<(), _>(match error.downcast() {
+                Ok(error) => *error,
+                Err(other) => BmcError::Unreachable {
+                    bmc: bmc.into(),
+                    reason: format!("SSH: {other}").into(),
+                },
+            })
+        })
+    })
+    .await;
+}
+
+async fn session(
+    redfish: &RedfishClient,
+    target: &Arc<SshTarget>,
+    login: Login<'_>,
+    terminal: &dyn Terminal,
+) -> Result<Infallible, Failure> {
+    while !terminal.has_priority() {
+        sleep(PAUSE).await;
+    }
+    let (bmc, offer) = (
+        host(&target.redfish),
+        redfish.consoles(&target.redfish).await?,
+    );
+    let (port, command) =
+        entry(&offer, target.port, target.command.as_deref()).map_err(|reason| {
+            BmcError::Unsupported {
+                bmc: bmc.into(),
+                operation: "serial console",
+                reason: reason.into(),
+            }
+        })?;
+    let connected = timeout(STEP_MAX, connect(target, port)).await;
+    let (mut ssh, _hangup) = connected.map_err(|_| format!("port {port} does not answer"))??;
+    let logged_in = timeout(STEP_MAX, log_in(&mut ssh, &target.redfish, login)).await;
+    if !logged_in.map_err(|_| "the login got no answer")?? {
+        return Err(BmcError::Refused {
+            bmc: bmc.into(),
+            username: target.redfish.username.clone().unwrap_or_default(),
+            reason: "SSH login with a password".into(),
+        }
+        .into());
+    }
+    login.accepted();
+    let shell = timeout(STEP_MAX, async {
+        Shell::enter(
+            ssh.channel_open_session().await?,
+            &offer.vendor.ssh,
+            command,
+        )
+        .await
+    })
+    .await;
+    let shell =
+        shell.map_err(|_| format!("the BMC does not respond like {}", offer.vendor.title))??;
+    shell.relay(terminal).await
+}
+
+/// Ends the connection. The library has it in a task of its own, which would wait for a silent BMC for ever.
+struct Hangup(Socket);
+
+impl Drop for Hangup {
+    fn drop(&mut self) {
+        drop(self.0.shutdown(Shutdown::Both));
+    }
+}
+
+async fn connect(target: &Arc<SshTarget>, port: u16) -> Result<(Handle<HostKey>, Hangup), Failure> {
+    let stream = TcpStream::connect((host(&target.redfish), port)).await;
+    let stream = stream
+        .and_then(interactive)
+        .map_err(|error| format!("port {port}: {error}"))?;
+    let hangup = Hangup(SockRef::from(&stream).try_clone()?);
+    let mut config = Config {
+        gex: client::GexParams::new(2048, 3072, 8192)?,
+        ..Config::default()
+    };
+    config.preferred.kex = KEY_EXCHANGES.into();
+    let ssh = client::connect_stream(Arc::new(config), stream, HostKey(target.clone())).await?;
+    Ok((ssh, hangup))
+}
+
+struct HostKey(Arc<SshTarget>);
+
+impl client::Handler for HostKey {
+    type Error = Failure;
+
+    async fn check_server_key(&mut self, key: &PublicKeyOrCertificate) -> Result<bool, Failure> {
+        let seen = key.public_key().fingerprint(HashAlg::Sha256).to_string();
+        let is_trusted = match &self.0.host_keys {
+            Some(keys) => keys.split(',').any(|key| key.trim() == seen),
+            None => self.0.redfish.verify_ca == VerifyCa::Off,
+        };
+        if is_trusted {
+            return Ok(true);
+        }
+        Err(BmcError::Misconfigured {
+            bmc: host(&self.0.redfish).into(),
+            reason: format!("its SSH host key {seen} is not in redfish_ssh_host_key; add it if it is the key of this BMC").into(),
+        }.into())
+    }
+}
+
+/// Sends the password once at most, with one method: each refusal counts towards a lockout.
+async fn log_in(
+    ssh: &mut Handle<HostKey>,
+    target: &RedfishTarget,
+    login: Login<'_>,
+) -> Result<bool, Failure> {
+    let (user, password) = (
+        target.username.as_deref().unwrap_or_default(),
+        &**target.password.expose(),
+    );
+    let AuthResult::Failure {
+        remaining_methods, ..
+    } = ssh.authenticate_none(user).await?
+    else {
+        return Ok(true);
+    };
+    if remaining_methods.contains(&MethodKind::Password) {
+        return Ok(login.may_send() && ssh.authenticate_password(user, password).await?.success());
+    }
+    let mut asked = ssh
+        .authenticate_keyboard_interactive_start(user, None)
+        .await?;
+    let mut is_sent = false;
+    for _ in 0..ROUNDS_MAX {
+        let answers = match asked {
+            Asked::Success => return Ok(true),
+            Asked::InfoRequest { prompts, .. } if prompts.is_empty() => Vec::new(),
+            Asked::InfoRequest { prompts, .. }
+                if prompts.len() == 1 && !is_sent && login.may_send() =>
+            {
+                vec![password.to_owned()]
+            }
+            Asked::InfoRequest { .. } | Asked::Failure { .. } => break,
+        };
+        is_sent |= !answers.is_empty();
+        asked = ssh
+            .authenticate_keyboard_interactive_respond(answers)
+            .await?;
+    }
+    Ok(false)
+}

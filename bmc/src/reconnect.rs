@@ -1,0 +1,38 @@
+//! When a console is connected again, whatever its protocol.
+
+use baton_model::machine::BmcError;
+use baton_model::port::console::Terminal;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Before the second try. It doubles up to [`PAUSE_MAX`].
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+/// Short beside the minutes that a BMC takes to restart.
+const PAUSE_MAX: Duration = Duration::from_secs(20);
+
+/// Runs one session after another, until one ends well, or with an error that only an operator can correct.
+pub(crate) async fn keep_connected<T, F: Future<Output = Result<T, BmcError>>>(
+    terminal: &dyn Terminal,
+    session: impl Fn() -> F,
+) {
+    let mut pause = PAUSE_MIN;
+    loop {
+        let began = Instant::now();
+        let Err(error) = session().await else { return };
+        tracing::debug!(%error, "a console is not connected");
+        terminal.connected(Err(&error));
+        if matches!(
+            error,
+            BmcError::Unsupported { .. }
+                | BmcError::Refused { .. }
+                | BmcError::Misconfigured { .. }
+        ) {
+            return;
+        }
+        if began.elapsed() > PAUSE_MAX {
+            pause = PAUSE_MIN;
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+}

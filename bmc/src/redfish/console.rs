@@ -1,0 +1,61 @@
+//! What a BMC says about its consoles. Sources: DSP2046 ComputerSystem, Manager and ManagerNetworkProtocol.
+
+use super::conversation::Conversation;
+use super::stream::Endpoint;
+use super::{RedfishClient, Turn};
+use crate::vendor::Vendor;
+use baton_model::driver::redfish::RedfishTarget;
+use baton_model::machine::BmcError;
+use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// For a login and three reads. Power commands wait meanwhile.
+const BUDGET: Duration = Duration::from_secs(30);
+
+/// The consoles of one system. What the BMC does not say is null.
+pub(crate) struct Offer {
+    pub(crate) vendor: &'static Vendor,
+    /// `SerialConsole.SSH` of the system.
+    pub(crate) serial: Value,
+    /// `SSH` of the manager's protocols: its own shell.
+    pub(crate) shell: Value,
+}
+
+/// The name or address of a BMC.
+pub(crate) fn host(target: &RedfishTarget) -> &str {
+    Endpoint::of(target).host
+}
+
+impl RedfishClient {
+    pub(crate) async fn consoles(&self, target: &Arc<RedfishTarget>) -> Result<Offer, BmcError> {
+        let turn = Turn::new(target, "find the console", BUDGET);
+        let offer = turn.within(async {
+            let mut held = self.hold(target).await;
+            let offer = Box::pin(turn.talk(&self.shared, &mut held).consoles()).await;
+            self.release(held);
+            offer
+        });
+        offer.await.map_err(|error| match error {
+            // A BMC that starts has no system yet, so this is worth another attempt.
+            BmcError::Misconfigured { bmc, reason } => BmcError::Unreachable { bmc, reason },
+            other => other,
+        })
+    }
+}
+
+impl Conversation<'_> {
+    async fn consoles(&mut self) -> Result<Offer, BmcError> {
+        let system = self.read_system().await?;
+        let manager = match self.managers(&system).await?.first() {
+            Some(path) => self.required(path).await?,
+            None => Value::Null,
+        };
+        let protocols = self.linked(&manager, "/NetworkProtocol").await?;
+        Ok(Offer {
+            vendor: self.link.vendor,
+            serial: system["SerialConsole"]["SSH"].clone(),
+            shell: protocols.unwrap_or_default()["SSH"].clone(),
+        })
+    }
+}

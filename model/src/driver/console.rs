@@ -1,0 +1,107 @@
+//! `driver_info` of the console interfaces.
+
+use super::ipmi::{self, IpmiTarget};
+use super::redfish::{self, RedfishTarget};
+use super::{BmcTarget, DriverInfoError, python};
+use crate::ids::NodeId;
+use serde_json::{Map, Value};
+use std::sync::Arc;
+
+/// The `console_interface` for serial over LAN. It has Ironic's name, although baton runs neither program.
+pub const IPMI: &str = "ipmitool-socat";
+/// The one for a serial console over SSH. Ironic has none.
+pub const SSH: &str = "redfish-ssh";
+
+/// Longest text: room for the fingerprints of four host keys.
+const TEXT_MAX: usize = 255;
+
+/// The keys of [`SSH`] besides those of Redfish.
+pub const SSH_PROPERTIES: &[(&str, &str)] = &[
+    (
+        "redfish_ssh_command",
+        "Command of the BMC that opens the serial console; empty if the port leads straight to it. Optional.",
+    ),
+    (
+        "redfish_ssh_host_key",
+        "Fingerprints of the BMC's SSH host keys, such as SHA256:..., with commas between them. Required for \
+        the serial console, unless redfish_verify_ca is false.",
+    ),
+    (
+        "redfish_ssh_port",
+        "SSH port of the serial console. Optional.",
+    ),
+];
+
+/// How to reach the console of one node. Cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ConsoleTarget {
+    /// Serial over LAN.
+    Ipmi(Arc<IpmiTarget>),
+    /// Serial over SSH.
+    Ssh(Arc<SshTarget>),
+}
+
+/// A serial console over SSH.
+#[derive(Debug, PartialEq, Eq)]
+pub struct SshTarget {
+    /// Has the host and the login.
+    pub redfish: Arc<RedfishTarget>,
+    /// `redfish_ssh_port`
+    pub port: Option<u16>,
+    /// `redfish_ssh_command`
+    pub command: Option<String>,
+    /// `redfish_ssh_host_key`
+    pub host_keys: Option<String>,
+}
+
+impl ConsoleTarget {
+    /// Reads the keys of this console interface.
+    ///
+    /// # Errors
+    /// The first key that does not fit.
+    pub fn parse(
+        node: NodeId,
+        interface: &str,
+        info: &Map<String, Value>,
+    ) -> Result<Self, DriverInfoError> {
+        let invalid = |key: &str, wanted: &str| {
+            DriverInfoError::Invalid(format!(
+                "driver_info/{key} of node {node} must be {wanted}."
+            ))
+        };
+        let text = |key: &str| match info
+            .get(key)
+            .filter(|value| !value.is_null())
+            .map(python::display)
+        {
+            Some(text) if text.len() > TEXT_MAX || text.contains(char::is_control) => Err(invalid(
+                key,
+                &format!("one line of at most {TEXT_MAX} bytes"),
+            )),
+            text => Ok(text),
+        };
+        let port = |key: &str| {
+            let port = text(key)?.map(|text| text.parse().ok().filter(|port: &u16| *port > 0));
+            port.map(|port| port.ok_or_else(|| invalid(key, "a port from 1 to 65535")))
+                .transpose()
+        };
+        Ok(match interface {
+            SSH => Self::Ssh(Arc::new(SshTarget {
+                redfish: Arc::new(redfish::parse(node, info)?),
+                port: port("redfish_ssh_port")?,
+                command: text("redfish_ssh_command")?,
+                host_keys: text("redfish_ssh_host_key")?,
+            })),
+            _ => Self::Ipmi(Arc::new(ipmi::parse(node, info)?)),
+        })
+    }
+
+    /// The BMC that has it.
+    #[must_use]
+    pub fn bmc(&self) -> BmcTarget {
+        match self {
+            Self::Ipmi(ipmi) => BmcTarget::Ipmi(ipmi.clone()),
+            Self::Ssh(ssh) => BmcTarget::Redfish(ssh.redfish.clone()),
+        }
+    }
+}

@@ -1,0 +1,305 @@
+//! The consoles of Redfish nodes, on simulated BMCs and on real servers of their protocols.
+
+#![expect(clippy::unwrap_used, reason = "a test of real processes")]
+
+use crate::support::{Client, Dev, Running, eventually, exchange, get, on_path};
+use serde_json::{Value, json};
+use std::fs;
+use std::net::TcpListener;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// A Redfish machine for each of these personalities.
+fn dev(data: &TempDir, conductors: &str, personalities: &[&str]) -> (Dev, Vec<Node>) {
+    let count = u32::try_from(personalities.len()).unwrap();
+    let arguments = [
+        "--conductors",
+        conductors,
+        "--redfish",
+        &count.to_string(),
+        "--personality",
+        &personalities.join(","),
+    ];
+    let dev = Dev::start_with(count, data.path(), &arguments);
+    let nodes = (0..count)
+        .map(|number| Node {
+            name: format!("sim-{number:05}"),
+            api: dev.api(1),
+        })
+        .collect();
+    (dev, nodes)
+}
+
+struct Node {
+    name: String,
+    api: u16,
+}
+
+impl Node {
+    fn get(&self, below: &str) -> Value {
+        eventually(below, || {
+            get(self.api, &format!("/v1/nodes/{}{below}", self.name))
+        })
+    }
+
+    fn send(&self, method: &str, below: &str, body: &Value) {
+        let path = format!("/v1/nodes/{}{below}", self.name);
+        eventually(&format!("{path} to take {body}"), || {
+            exchange(self.api, method, &path, &body.to_string())
+        });
+    }
+
+    fn set(&self, mut info: Value) {
+        info["redfish_password"] = "password".into();
+        let keys = info.as_object().unwrap().iter();
+        let patch = keys.map(|(key, value)| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": value}));
+        self.send("PATCH", "", &patch.collect());
+    }
+
+    /// The loopback address of its simulated BMC.
+    fn bmc(&self) -> String {
+        let address = self.get("")["driver_info"]["redfish_address"].to_string();
+        address.split(['/', ':']).nth(3).unwrap().to_owned()
+    }
+
+    fn enable(&self, enabled: bool) {
+        self.send("PUT", "/states/console", &json!({"enabled": enabled}));
+    }
+
+    fn open(&self, interface: &str) {
+        self.send(
+            "PATCH",
+            "",
+            &json!([{"op": "add", "path": "/console_interface", "value": interface}]),
+        );
+        self.enable(true);
+    }
+
+    /// The output, once this field of it has these words.
+    fn has(&self, field: &str, words: &str) -> Value {
+        let mut last = Value::Null;
+        eventually(
+            &format!("`{words}` in the {field} of {}", self.name),
+            || {
+                let output = self.get("/states/console/output");
+                if output != last {
+                    eprintln!("{}: {output}", self.name);
+                    last = output.clone();
+                }
+                output[field].to_string().contains(words).then_some(output)
+            },
+        )
+    }
+
+    fn press(&self, keys: &str) {
+        let cursor = &self.has("problem", "null")["cursor"];
+        self.send(
+            "POST",
+            "/states/console/input",
+            &json!({"cursor": cursor, "keystrokes": keys}),
+        );
+    }
+
+    fn echoes(&self, word: &str) -> Value {
+        self.press(word);
+        self.has("text", word)
+    }
+}
+
+fn fingerprint(text: &str) -> &str {
+    text.split(' ')
+        .find(|word| word.starts_with("SHA256:"))
+        .unwrap()
+}
+
+const VENDORS: [&str; 4] = ["idrac", "ilo", "supermicro", "xcc"];
+
+#[test]
+fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, nodes) = dev(&data, "3", &VENDORS);
+    let mut client = Client::start(&dev, 1);
+    for node in &nodes {
+        let pin = format!("/admin/v1/nodes/{}/pin", node.name);
+        eventually("the pin", || {
+            exchange(dev.admin(1), "PUT", &pin, r#"{"conductor": "conductor-2"}"#)
+        });
+        node.open("redfish-ssh");
+        let unknown = node
+            .has("problem", "is not in redfish_ssh_host_key")
+            .to_string();
+        node.set(json!({"redfish_ssh_host_key": fingerprint(&unknown)}));
+        assert_eq!(
+            client.table(&["node", "console", "show", &node.name])["console_info"]["type"],
+            "baton"
+        );
+    }
+    for node in &nodes {
+        node.press("\x1c\x1b((\r\x1bTT\rstill here");
+        node.has("text", "still here");
+        let machine = dev.machine(&node.name);
+        assert_eq!(machine["power"], "off");
+        // The simulator has an escape key that no vendor file knows.
+        node.press("\x1epower on\r");
+        node.has("problem", "SSH: ");
+        assert_eq!(dev.machine(&node.name)["edges"], machine["edges"]);
+    }
+    for node in &nodes {
+        node.echoes("again");
+    }
+    dev.kill(2);
+    for node in &nodes {
+        node.echoes("taken over");
+    }
+    dev.stop();
+}
+
+/// An SSH server that is started for each connection, with the user `admin`. It never runs as root.
+struct Server {
+    dir: TempDir,
+    listener: TcpListener,
+    user: u32,
+}
+
+impl Server {
+    /// With a host key of this type, which the node trusts. PAM wants this password.
+    fn of(node: &Node, key: &str, password: &str) -> Self {
+        let me = rustix::process::getuid();
+        let user = if me.is_root() { 65534 } else { me.as_raw() };
+        let server = Self {
+            dir: tempfile::tempdir().unwrap(),
+            listener: TcpListener::bind((node.bmc(), 0)).unwrap(),
+            user,
+        };
+        server.listener.set_nonblocking(true).unwrap();
+        std::os::unix::fs::chown(&server.dir, Some(user), None).unwrap();
+        let script = format!(
+            "echo 'admin:$5$salt$Gcm6FsVtF/Qa77ZKD.iwsJlCVPY0XSMgLJL0Hnww/c1':{user}:$(id -g)::/:/bin/sh >passwd
+            echo admin:x:$(id -g): >group
+            echo admin:{password}:sshd >passdb
+            mkdir pam
+            echo auth required /usr/lib/*/pam_wrapper/pam_matrix.so passdb=$PWD/passdb >pam/sshd
+            printf '%s required pam_permit.so\n' account session >>pam/sshd
+            ssh-keygen -q -N '' -t {key} -f key
+            dropbearconvert openssh dropbear key bear
+            ssh-keygen -l -f key.pub"
+        );
+        let made = server
+            .command(Path::new("sh"))
+            .args(["-ec", &script])
+            .output()
+            .unwrap();
+        assert!(made.status.success(), "{made:?}");
+        node.set(json!({
+            "redfish_ssh_port": server.listener.local_addr().unwrap().port(), "redfish_ssh_command": "tr a-z A-Z",
+            "redfish_ssh_host_key": fingerprint(str::from_utf8(&made.stdout).unwrap()),
+        }));
+        server
+    }
+
+    fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(&self.dir).uid(self.user);
+        command
+    }
+
+    /// Serves the next connection.
+    fn accept(&self, program: &Path, arguments: &str) -> Running {
+        let (stream, _) = eventually("a connection", || self.listener.accept().ok());
+        let (stream, dir) = (OwnedFd::from(stream), self.dir.path());
+        // The user may have no right to the directory of the program.
+        let copy = dir.join(program.file_name().unwrap());
+        fs::copy(on_path(program).unwrap(), &copy).unwrap();
+        let mut command = self.command(&copy);
+        command
+            .args(arguments.split_whitespace())
+            .stdin(stream.try_clone().unwrap())
+            .stdout(stream)
+            .env("LD_PRELOAD", "libnss_wrapper.so libpam_wrapper.so")
+            .env("NSS_WRAPPER_PASSWD", dir.join("passwd"))
+            .env("NSS_WRAPPER_GROUP", dir.join("group"))
+            .env("PAM_WRAPPER", "1")
+            .env("PAM_WRAPPER_SERVICE_DIR", dir.join("pam"));
+        Running(command.spawn().unwrap())
+    }
+
+    fn openssh(&self, options: &str) -> Running {
+        self.accept(
+            Path::new("sshd"),
+            &format!("-i -E log -f /dev/null -h key -oUsePAM=yes {options}"),
+        )
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.dir.path().join("log")).unwrap()
+    }
+}
+
+#[test]
+fn openssh_and_dropbear_serve_consoles_with_the_algorithms_of_bmcs() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, nodes) = dev(&data, "1", &["generic"; 4]);
+    let mut running = Vec::new();
+    for (node, (key, options)) in nodes.iter().zip([
+        ("rsa -b 2048", Some("-oPasswordAuthentication=no -oHostKeyAlgorithms=rsa-sha2-256 -oKexAlgorithms=ecdh-sha2-nistp384 -oCiphers=aes256-gcm@openssh.com")),
+        ("rsa -b 2048", Some("-oHostKeyAlgorithms=ssh-rsa -oKexAlgorithms=diffie-hellman-group14-sha256 -oCiphers=aes128-ctr -oMACs=hmac-sha2-256")),
+        ("ed25519", Some("-oKexAlgorithms=curve25519-sha256")),
+        ("ecdsa", None),
+    ]) {
+        let server = Server::of(node, key, "password");
+        node.open("redfish-ssh");
+        let process = match options {
+            Some(options) => server.openssh(options),
+            None => server.accept(Path::new("/usr/sbin/dropbear"), "-i -r bear"),
+        };
+        running.push((process, server));
+    }
+    for node in &nodes {
+        node.press("hello\r");
+        node.has("text", "HELLO");
+        node.press("\x04");
+        node.has("problem", "has ended");
+    }
+    assert!(running[0].1.log().contains("Accepted keyboard-interactive"));
+    dev.stop();
+}
+
+#[test]
+fn another_host_key_gets_no_password_and_a_refused_one_is_sent_once() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, nodes) = dev(&data, "1", &["generic"]);
+    let node = &nodes[0];
+    let server = Server::of(node, "ed25519", "password");
+    node.set(json!({"redfish_ssh_host_key": "SHA256:other", "redfish_verify_ca": false}));
+    node.open("redfish-ssh");
+    server.openssh("").0.wait().unwrap();
+    node.has("problem", "is not in redfish_ssh_host_key");
+    assert!(!server.log().contains("admin"), "{}", server.log());
+
+    let server = Server::of(node, "ed25519", "another");
+    server.openssh("").0.wait().unwrap();
+    node.has("problem", "refused user");
+    assert_eq!(server.log().matches("Failed password").count(), 1);
+    eventually("a new attempt to be held back", || {
+        node.enable(false);
+        node.enable(true);
+        node.get("/states/console/output")["problem"]
+            .as_str()?
+            .contains("10 minutes")
+            .then_some(())
+    });
+    assert!(server.listener.accept().is_err());
+
+    // Whoever does not know the password cannot run commands with it.
+    node.send(
+        "PATCH",
+        "",
+        &json!([{"op": "add", "path": "/driver_info/redfish_ssh_command", "value": "a\rb"}]),
+    );
+    node.has("problem", "driver_info");
+    assert!(node.get("")["driver_info"]["redfish_password"].is_null());
+    drop(dev);
+}
