@@ -4,7 +4,7 @@
 //! What comes before is the cluster member, whose changes the [`Feeds`] hear; what comes after are the listeners.
 
 use crate::conductor::{ConductorActor, Drain, Placement, Profile, Registry, Reloaded, Stop};
-use crate::console::Consoles;
+use crate::console::{Consoles, Copies};
 use crate::feed::ChangeFeed;
 use crate::notifier::{ConfigureOutbox, IsIdle, NotifierActor, NotifierView};
 use crate::power_reports::PowerReporter;
@@ -24,9 +24,10 @@ use baton_model::port::agent::Agents;
 
 use baton_model::port::cluster::{ChangeSink, Proposer, Sessions};
 use baton_model::port::compute::{Compute, Notifier};
+use baton_model::port::console::ConsoleRequest;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
-use baton_model::port::node::{EndedWork, NodeAnswer, NodeError, NodeGateway};
+use baton_model::port::node::{EndedWork, NodeAnswer, NodeError, NodeGateway, NodeRequest};
 use baton_model::port::peer::{Forwarded, PeerAnswers, Peers};
 use baton_model::port::power::{PowerReports, Told};
 use baton_model::port::vital::Vitals;
@@ -213,11 +214,21 @@ impl Conductor {
         );
         let router = Arc::new(router);
         shared.set_gateway(router.clone());
-        if let Some(options) = consoles {
+        let copies = consoles.map_or_else(Weak::new, |options| {
+            let copies = Arc::new(Copies::new(&options, me, state.clone(), peers.clone()));
             let (lease, host) = (shared.lease.clone(), shared.host.clone());
-            let all = Consoles::new(options, env.clone(), lease, host, bmc.clone(), bmc_runtime);
+            let all = Consoles::new(
+                options,
+                env.clone(),
+                lease,
+                host,
+                bmc.clone(),
+                copies.clone(),
+                bmc_runtime,
+            );
             shared.consoles.get_or_init(|| Arc::new(all));
-        }
+            Arc::downgrade(&copies)
+        });
         let power = PowerReporter::new(shared.clone(), peers.clone(), stale_after);
         let power = Arc::new(power);
         runtime.spawn(PowerReporter::watch(Arc::downgrade(&power)));
@@ -245,6 +256,7 @@ impl Conductor {
         peers.answer_with(Arc::new(Answers {
             nodes: registry.clone(),
             power: Arc::downgrade(&power),
+            copies,
         }));
         Self {
             shared,
@@ -353,6 +365,7 @@ impl Conductor {
 struct Answers {
     nodes: Arc<Registry>,
     power: Weak<PowerReporter>,
+    copies: Weak<Copies>,
 }
 
 impl PeerAnswers for Answers {
@@ -366,6 +379,17 @@ impl PeerAnswers for Answers {
         if !self.nodes.knows(node, seen) {
             // Whoever asks tries again in a moment.
             return Box::pin(std::future::ready(Err(NodeError::NotOwner(None))));
+        }
+        if let NodeRequest::Console(ConsoleRequest::Copy(request)) = request {
+            let answer = self
+                .copies
+                .upgrade()
+                .and_then(|copies| copies.answer(node, request));
+            return Box::pin(std::future::ready(
+                answer
+                    .map(NodeAnswer::Console)
+                    .ok_or(NodeError::NotOwner(None)),
+            ));
         }
         self.nodes.request(node, id, request)
     }

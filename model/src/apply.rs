@@ -6,6 +6,7 @@ use crate::command::{
     ActOnNode, BreakLock, Command, DiscoveredNode, EditNode, Fence, NodeChange, Proposal, Refusal,
     Reply, Session,
 };
+use crate::console;
 use crate::ids::{ConductorId, Epoch, IntentId, NodeId, Position, Revision, WallMs};
 use crate::json::Json;
 use crate::node::cleanup;
@@ -560,6 +561,9 @@ impl Entry<'_> {
         if old.is_none_or(|old| may_be_repaired(old, &record)) {
             record.login_refused = None;
             record.login_reason = self.position.index;
+        }
+        if self.state.level() >= 2 && console::has_new_tenant(old.map(Arc::as_ref), &record) {
+            record.tenant_since = self.position.index;
         }
         if let Some(old) = old {
             record.revision = record.revision.next();

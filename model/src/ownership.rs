@@ -64,20 +64,33 @@ pub enum OwnedBy {
 /// The owner of a node and why; `None` when no conductor that is up serves its group.
 #[must_use]
 pub fn owner_of(conductors: &Conductors, node: &NodeRecord) -> Option<(ConductorId, OwnedBy)> {
+    best(conductors.iter(), node)
+}
+
+/// Who gets the node if its owner goes.
+#[must_use]
+pub fn heir_of(conductors: &Conductors, node: &NodeRecord) -> Option<ConductorId> {
+    let (owner, _) = owner_of(conductors, node)?;
+    best(conductors.iter().filter(|(id, _)| **id != owner), node).map(|(id, _)| id)
+}
+
+fn best<'a>(
+    conductors: impl Iterator<Item = (&'a ConductorId, &'a ConductorRecord)> + Clone,
+    node: &NodeRecord,
+) -> Option<(ConductorId, OwnedBy)> {
     let serves = |record: &ConductorRecord| {
         record.status == ConductorStatus::Up && record.group == node.conductor_group
     };
     if let Some(host) = &node.pin {
         // At most one conductor of a name is up.
         let pinned = conductors
-            .iter()
+            .clone()
             .find(|(_, record)| record.host == *host && serves(record));
         if let Some((id, _)) = pinned {
             return Some((*id, OwnedBy::Pin));
         }
     }
     conductors
-        .iter()
         .filter(|(_, record)| serves(record))
         .map(|(id, _)| *id)
         .max_by_key(|id| (weight(node.id, *id), *id))

@@ -230,7 +230,7 @@ fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16)
     for one in &rack.conductors {
         let config = fs::read_to_string(one.config()).expect("readable");
         let config = config.replace("[conductor]", "enabled_console_interfaces = [\"fake\", \"ipmitool-socat\"]\nenabled_deploy_interfaces = [\"fake\"]\nenabled_boot_interfaces = [\"fake\"]\n[conductor]");
-        // A takeover that the test did not ask for would end the history.
+        // A takeover that the test did not ask for would close its connections.
         let config = config.replace("[api]", "session_ttl_ms = 3000\n[api]");
         let more = format!(
             "audit_file = {:?}\n[console]\nsocat_address = \"127.0.0.1\"\n{options}\n",
@@ -281,14 +281,61 @@ fn users_of_all_conductors_share_a_console_that_survives_its_conductor() {
     );
     shows(rack.at(1), "hunter2");
 
-    let owner = call(rack.at(1), "GET", "", &Value::Null).1["conductor"].clone();
-    let owner = (1..=3)
-        .find(|number| owner == rack.at(*number).host)
-        .expect("an owner");
+    let owner = owner(&rack);
+    copied();
     rack.at_mut(owner).kill();
     let other = rack.at(owner % 3 + 1);
-    shows(other, "");
+    shows(other, "hunter2");
     echoes(&mut proxy(other));
+}
+
+fn owner(rack: &Rack) -> usize {
+    let host = call(rack.at(1), "GET", "", &Value::Null).1["conductor"].clone();
+    (1..=3)
+        .find(|number| host == rack.at(*number).host)
+        .expect("an owner")
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "no request shows a copy before the takeover"
+)]
+fn copied() {
+    std::thread::sleep(Duration::from_secs(2));
+}
+
+#[test]
+fn the_history_follows_the_node_but_not_to_a_tenant_who_comes_with_a_takeover() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut rack, _bmc, _) = cluster(dir.path(), 3, "");
+    let first = owner(&rack);
+    let (other, host) = (first % 3 + 1, rack.at(first).host.clone());
+    shows(rack.at(other), "");
+    echoes(&mut proxy(rack.at(other)));
+    let history = read(rack.at(other), "/history");
+    assert_eq!(history["lines"][0]["text"], "private!");
+
+    // As in an upgrade: the node comes back to a conductor that has forgotten everything.
+    rack.at(other).cluster_ok(&["drain", &host]);
+    assert_eq!(read(rack.at(other), "/history"), history);
+    rack.at_mut(first).stop();
+    rack.at_mut(first).start();
+    rack.at(other).cluster_ok(&["undrain", &host]);
+    eventually("the node to come back", || {
+        (owner(&rack) == first).then_some(())
+    });
+    assert_eq!(read(rack.at(other), "/history"), history);
+
+    // The record is then the same as before, and the dead conductor has told nobody to erase anything.
+    copied();
+    rack.at_mut(first).kill();
+    for change in [
+        json!({"op": "add", "path": "/lessee", "value": "next"}),
+        json!({"op": "remove", "path": "/lessee"}),
+    ] {
+        assert_eq!(call(rack.at(other), "PATCH", "", &json!([change])).0, 200);
+    }
+    assert_eq!(read(rack.at(other), "/history")["lines"], json!([]));
 }
 
 #[test]

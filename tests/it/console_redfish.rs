@@ -152,7 +152,7 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
     }
     dev.kill(2);
     for node in &nodes {
-        node.echoes("taken over");
+        assert!(node.echoes("taken over").to_string().contains("still here"));
     }
     dev.stop();
 }

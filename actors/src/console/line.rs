@@ -1,8 +1,9 @@
 //! Where the BMC session and the users of one console meet: the history, and the keys that wait for the BMC.
 
+use super::copies::Kept;
 use super::shared::Consoles;
 use baton_model::console::{History, Screen};
-use baton_model::ids::RequestId;
+use baton_model::ids::{LogIndex, NodeId, RequestId};
 use baton_model::machine::BmcError;
 use baton_model::node::edit::Refused;
 use baton_model::port::BoxFuture;
@@ -31,7 +32,9 @@ pub(crate) struct Line {
 #[derive(Default)]
 struct State {
     is_enabled: bool,
-    history: Option<(History, OwnedSemaphorePermit)>,
+    history: Option<(Kept, OwnedSemaphorePermit)>,
+    /// The other conductors were asked for the history. Until then nobody reads it.
+    is_fetched: bool,
     boot: Option<Screen>,
     /// Why there is no session.
     problem: Option<String>,
@@ -76,18 +79,32 @@ impl Line {
         }
     }
 
-    /// Whether the conductor has room for it.
-    pub(super) fn enable(&self) -> bool {
+    /// The history, if the conductor has room for it.
+    pub(super) fn enable(&self, node: NodeId, tenant: LogIndex) -> Option<Kept> {
         let mut state = self.state();
-        if state.history.is_none()
-            && let Ok(place) = self.all.histories.clone().try_acquire_owned()
-        {
-            let bytes_max = usize::from(self.all.options.history_kib) << 10;
-            state.history = Some((History::new(bytes_max), place));
-        }
+        let place = match state.history.take() {
+            Some((_, place)) => place,
+            None => self.all.histories.clone().try_acquire_owned().ok()?,
+        };
+        let kept = self.all.copies.open(node, tenant);
+        state.history = Some((kept.clone(), place));
         state.url = None;
-        state.is_enabled = state.history.is_some();
-        state.is_enabled
+        state.is_enabled = true;
+        Some(kept)
+    }
+
+    /// Completes the history with what other conductors have, once.
+    pub(super) async fn fetch(&self, kept: &Kept) {
+        if !self.state().is_fetched {
+            self.all.copies.fetch(kept).await;
+            self.change(|state| state.is_fetched = true);
+        }
+    }
+
+    /// Waits until new output has its place.
+    pub(super) async fn fetched(&self) {
+        self.until(|state| (state.is_fetched || !state.is_enabled).then_some(()))
+            .await;
     }
 
     pub(super) fn disable(&self) {
@@ -140,17 +157,16 @@ impl Line {
 
     /// Looks at the history. If the console was closed meanwhile, the router asks again.
     pub(super) fn history<T>(&self, look: impl FnOnce(&History) -> T) -> Result<T, NodeError> {
-        let mut state = self.state();
-        let (history, _) = state.history.as_mut().ok_or(NodeError::NotOwner(None))?;
-        history.expire(self.all.env.clock.wall());
-        Ok(look(history))
+        let state = self.state();
+        let (kept, _) = state.history.as_ref().ok_or(NodeError::NotOwner(None))?;
+        Ok(look(&kept.lock()))
     }
 
     /// Waits until there is output after this position, or the session begins or ends.
     pub(super) async fn news(&self, position: u64) {
         let problem = self.state().problem.clone();
         self.until(|state| {
-            let end = state.history.as_ref().map(|(history, _)| history.end());
+            let end = state.history.as_ref().map(|(kept, _)| kept.lock().end());
             (end != Some(position) || state.problem != problem).then_some(())
         })
         .await;
@@ -191,7 +207,12 @@ impl Line {
                 "The conductor of this node has no room for another console; see `[console] consoles_max`.",
             ));
         }
+        if !self.state().is_fetched {
+            return Err(NodeError::NotOwner(None));
+        }
         match request {
+            // `Copies` gets these before they reach a node.
+            ConsoleRequest::Copy(_) => Err(NodeError::NotOwner(None)),
             ConsoleRequest::Url if self.all.options.socat_address.is_none() => {
                 Ok(ConsoleAnswer::Url(None))
             }
@@ -252,8 +273,9 @@ impl Terminal for Line {
             if let Some(screen) = &mut state.boot {
                 screen.print(bytes);
             }
-            if let (true, Some((history, _))) = (state.is_enabled, &mut state.history) {
-                history.print(self.all.env.clock.wall(), bytes);
+            if let (true, Some((kept, _))) = (state.is_enabled && state.is_fetched, &state.history)
+            {
+                kept.lock().print(self.all.env.clock.wall(), bytes);
             }
         });
     }

@@ -1,16 +1,19 @@
 //! The serial console of a node on its conductor. One BMC session serves the timeline during a boot and all users.
 //!
-//! Everything here follows from the node's record, so the next conductor builds the same, with an empty history.
+//! Everything here follows from the node's record, so the next conductor builds the same. It gets the history from `copies`.
 
+mod copies;
 mod line;
 mod port;
 mod shared;
 
+pub(crate) use copies::Copies;
 pub(crate) use shared::Consoles;
 
 use baton_model::console::Tenancy;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::ids::LogIndex;
+use baton_model::ids::{LogIndex, NodeId};
+use copies::LINGER;
 use line::Line;
 use shared::Task;
 use std::sync::Arc;
@@ -18,10 +21,8 @@ use std::time::Duration;
 
 /// Between two reports of what a booting machine has printed.
 const TELL_EVERY: Duration = Duration::from_secs(1);
-/// How long a disabled console keeps its history. Nova disables and enables a console each time a user asks for it.
-const LINGER: Duration = Duration::from_secs(60);
 
-/// The console of one machine for one tenant. Dropping it ends the session, the history and all connections.
+/// The console of one machine for one tenant. Dropping it ends the session and all connections.
 pub(crate) struct Console {
     pub(crate) tenancy: Tenancy,
     pub(crate) line: Arc<Line>,
@@ -53,14 +54,18 @@ impl Console {
     }
 
     /// Opens it for users, if the conductor has room.
-    pub(crate) fn enable(&mut self, port: Option<u16>) {
-        if self.port.as_ref().is_none_or(|(has, _)| *has != port) && self.line.enable() {
+    pub(crate) fn enable(&mut self, node: NodeId, port: Option<u16>) {
+        if self.port.as_ref().is_none_or(|(has, _)| *has != port)
+            && let Some(kept) = self.line.enable(node, self.tenancy.since)
+        {
             self.linger = None;
             self.session.take_if(|(.., task)| task.is_finished());
-            self.port = Some((
-                port,
-                self.line.all.spawn(port::serve(self.line.clone(), port)),
-            ));
+            let line = self.line.clone();
+            let task = self.line.all.spawn(async move {
+                line.fetch(&kept).await;
+                tokio::join!(port::serve(line.clone(), port), line.all.copies.send(&kept));
+            });
+            self.port = Some((port, task));
         }
     }
 
@@ -110,7 +115,10 @@ impl Console {
                 self.session.get_or_insert_with(|| {
                     let (line, bmc) = (self.line.clone(), target.clone());
                     line.set_problem(Some("connecting to the BMC".to_owned()));
-                    let session = async move { line.all.machines.console(&bmc, &*line).await };
+                    let session = async move {
+                        line.fetched().await;
+                        line.all.machines.console(&bmc, &*line).await;
+                    };
                     (target, login, self.line.all.spawn(session))
                 });
             }

@@ -1,5 +1,6 @@
 //! The options, ports and limits that all consoles of a conductor share.
 
+use super::copies::Copies;
 use baton_config::sections::ConsoleSection;
 use baton_model::env::Env;
 use baton_model::port::lease::OwnLease;
@@ -23,6 +24,7 @@ pub(crate) struct Consoles {
     pub(super) lease: Arc<dyn OwnLease>,
     pub(super) host: Box<str>,
     pub(super) machines: Arc<dyn Machines>,
+    pub(super) copies: Arc<Copies>,
     runtime: Handle,
     pub(super) boots: Arc<Semaphore>,
     pub(super) histories: Arc<Semaphore>,
@@ -36,8 +38,10 @@ impl Consoles {
         lease: Arc<dyn OwnLease>,
         host: Box<str>,
         machines: Arc<dyn Machines>,
+        copies: Arc<Copies>,
         runtime: Handle,
     ) -> Self {
+        runtime.spawn(Copies::sweep(Arc::downgrade(&copies), env.clone()));
         Self {
             boots: Arc::new(Semaphore::new(BOOTS_MAX)),
             histories: Arc::new(Semaphore::new(options.consoles_max.into())),
@@ -47,6 +51,7 @@ impl Consoles {
             lease,
             host,
             machines,
+            copies,
             runtime,
         }
     }

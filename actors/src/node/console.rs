@@ -18,7 +18,9 @@ impl NodeActor {
     /// Has a session while the console is enabled or the machine boots the ramdisk, and only then: a BMC has few sessions.
     pub(super) fn update_console(&mut self, ctx: &Context<Self>) {
         let record = self.core.record().clone();
-        let enabled = is_enabled(&record) && self.is_owner();
+        // Before this level, `tenant_since` does not tell the histories of tenants apart.
+        let enabled =
+            is_enabled(&record) && self.is_owner() && self.shared.state.read().level() >= 2;
         // In maintenance, whoever works on the machine may want its console in another program.
         let boots = !record.maintenance
             && Ramdisk::is_awaited(&record)
@@ -38,7 +40,7 @@ impl NodeActor {
             .console
             .get_or_insert_with(|| Box::new(Console::new(all.clone(), Tenancy::of(&record))));
         if enabled {
-            console.enable(ipmi::terminal_port(&record.driver_info.to_map()));
+            console.enable(self.id, ipmi::terminal_port(&record.driver_info.to_map()));
         } else {
             console.disable();
         }

@@ -6,7 +6,7 @@ use crate::option::section::section;
 use std::net::IpAddr;
 
 section! {
-    /// Serial consoles of nodes with the console interface `ipmitool-socat`. The page and `baton console` work with the defaults.
+    /// Consoles of nodes. The page and `baton console` work with the defaults.
     pub struct ConsoleSection in "console";
     fixed because "open consoles keep their ports and their memory";
 
@@ -19,7 +19,8 @@ section! {
     port_range: Option<Vec<PortRange>> = Nothing;
     /// A connection to such a port is closed when nothing was printed or typed for so long. 0: never.
     terminal_timeout: Seconds = 600;
-    /// Enabled consoles that this conductor serves. Each takes two sockets and the memory of its history.
+    /// Enabled consoles that this conductor serves. Each takes up to three open files, and the memory of its history here and on one
+    /// other conductor.
     consoles_max: u16 = 1000, ours, min(1);
     /// Output that is kept in memory for each enabled console, in KiB.
     history_kib: u16 = 256, ours, min(16), max(1024);

@@ -2,6 +2,7 @@
 
 use super::filter::Filter;
 use crate::ids::WallMs;
+use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// A crash in the evening can still be read in the morning.
@@ -28,6 +29,14 @@ pub struct History {
     start: u64,
     /// When the text from each of these positions on was printed.
     marks: VecDeque<(u64, WallMs)>,
+}
+
+/// The end of a history, on its way to a copy on another conductor.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Excerpt {
+    start: u64,
+    text: String,
+    marks: Vec<(u64, WallMs)>,
 }
 
 impl History {
@@ -61,15 +70,59 @@ impl History {
             self.marks.push_back((self.end(), now));
         }
         let new = self.filter.pass(bytes);
-        if self.text.len() + new.len() > self.bytes_max {
-            // An eighth at once, so that the text is seldom moved.
-            self.forget_before(self.start + (self.bytes_max / 8).max(new.len()) as u64);
-        }
+        self.make_room(new.len());
         for character in new.chars() {
             self.is_secret &= character.is_ascii_alphanumeric();
             self.text.push(if self.is_secret { '*' } else { character });
             self.is_secret |= character == '=' && self.text.ends_with(SECRET);
         }
+        self.text.shrink_to(self.bytes_max);
+    }
+
+    fn make_room(&mut self, bytes: usize) {
+        if self.text.len() + bytes > self.bytes_max {
+            // An eighth at once, so that the text is seldom moved.
+            self.forget_before(self.start + (self.bytes_max / 8).max(bytes) as u64);
+        }
+    }
+
+    /// What a copy that ends at this position lacks, if anything.
+    #[must_use]
+    pub fn excerpt(&self, position: u64) -> Option<Excerpt> {
+        let text = self.since(Some(position));
+        let start = self.end() - text.len() as u64;
+        let first = self
+            .marks
+            .partition_point(|mark| mark.0 <= start)
+            .saturating_sub(1);
+        (!text.is_empty()).then(|| Excerpt {
+            start,
+            text: text.to_owned(),
+            marks: self.marks.range(first..).copied().collect(),
+        })
+    }
+
+    /// Adds an excerpt. One that does not continue the text replaces it.
+    pub fn absorb(
+        &mut self,
+        Excerpt {
+            start,
+            text,
+            mut marks,
+        }: Excerpt,
+    ) {
+        if start != self.end() {
+            *self = Self {
+                start,
+                ..Self::new(self.bytes_max)
+            };
+        }
+        marks.retain(|mark| Some(mark) > self.marks.back());
+        self.marks.extend(marks);
+        self.make_room(text.len());
+        self.text.push_str(&text);
+        // The other conductor may keep more.
+        self.forget_before(self.end().saturating_sub(self.bytes_max as u64));
         self.text.shrink_to(self.bytes_max);
     }
 
@@ -165,6 +218,22 @@ mod tests {
         assert_eq!(history.search("KERNEL PANIC"), both);
         history.expire(WallMs(AGE_MAX_MS + 6));
         assert_eq!(history.search(""), both[1..]);
+    }
+
+    #[test]
+    fn a_copy_has_the_same_last_lines_and_times_however_far_it_lags() {
+        for lag in [1, 2, 5, 60] {
+            let (mut history, mut copy) = (History::new(200), History::new(100));
+            for number in 1..=120 {
+                history.print(WallMs(number * 25_000), format!("€{number}\n").as_bytes());
+                if number % lag == 0 {
+                    copy.absorb(history.excerpt(copy.end()).unwrap());
+                    assert!(history.search("€").ends_with(&copy.search("€")));
+                }
+            }
+            assert!(copy.search("€").len() > 8 && copy.text.capacity() <= 100);
+            assert_eq!(history.excerpt(copy.end()), None);
+        }
     }
 
     #[test]

@@ -1,21 +1,21 @@
-//! Serial consoles: which nodes have one, who may see what was printed, and what is kept of it. None of the text is replicated.
+//! Serial consoles: which nodes have one, who may see what was printed, and what is kept of it. None of the text is in the log.
 
 mod filter;
 mod history;
 mod screen;
 
 pub use filter::Filter;
-pub use history::History;
+pub use history::{Excerpt, History};
 pub use screen::Screen;
 
 use crate::driver::console::{IPMI, SSH};
+use crate::ids::LogIndex;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use uuid::Uuid;
 
 /// Whether the node has a console interface that baton serves.
-#[must_use]
-pub fn is_served(node: &NodeRecord) -> bool {
+fn is_served(node: &NodeRecord) -> bool {
     matches!(&*node.interfaces.console, IPMI | SSH)
 }
 
@@ -25,9 +25,19 @@ pub fn is_enabled(node: &NodeRecord) -> bool {
     node.console_enabled && is_served(node)
 }
 
+/// Whether this change of a record begins a [`Tenancy`] of a console.
+pub(crate) fn has_new_tenant(old: Option<&NodeRecord>, new: &NodeRecord) -> bool {
+    is_served(new)
+        && old.is_none_or(|old| {
+            old.interfaces.console != new.interfaces.console || Tenancy::of(old) != Tenancy::of(new)
+        })
+}
+
 /// Who has a machine. When it changes, the history and all connections of its console end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenancy {
+    /// Tells two tenants apart who look the same, also on a conductor that has not seen the records between them.
+    pub since: LogIndex,
     projects: [Option<Box<str>>; 2],
     instance: Option<Uuid>,
     /// Without Nova and Keystone, only the provision state tells one tenant from the next.
@@ -59,6 +69,7 @@ impl Tenancy {
             S::Deleting | S::Error => Stage::Leaving,
         };
         Self {
+            since: node.tenant_since,
             projects: [node.owner.clone(), node.lessee.clone()],
             instance: node.instance_uuid,
             stage,

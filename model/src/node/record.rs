@@ -146,6 +146,9 @@ pub struct NodeRecord {
     /// The entry of the log with the last reason to try the login: the node was created, its credentials were set, its
     /// maintenance was ended, a user asked for work after a refusal, or the login worked again.
     pub login_reason: LogIndex,
+    /// The entry of the log since which its console has the same tenant; see [`Tenancy`](crate::console::Tenancy).
+    #[serde(default, with = "Since::<2>")]
+    pub tenant_since: LogIndex,
     /// When its troubles began; see [`Onsets::of`].
     #[serde(default, with = "Since::<2>")]
     pub onsets: Option<Box<Onsets>>,

@@ -1,7 +1,8 @@
 //! The two ends of a serial console on the conductor of a node: what users ask of it, and what its BMC session talks to.
 
 use super::BoxFuture;
-use crate::ids::WallMs;
+use crate::console::Excerpt;
+use crate::ids::{LogIndex, WallMs};
 use crate::machine::BmcError;
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +34,19 @@ pub enum ConsoleRequest {
         /// May be a password.
         keys: Vec<u8>,
     },
+    /// From the conductor of the node to another one.
+    Copy(CopyRequest),
+}
+
+/// What is asked of the copy of a history.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CopyRequest {
+    /// `tenant_since` of the node: no text passes from one tenant to another.
+    pub tenant: LogIndex,
+    /// Where the history of the side that gets text ends.
+    pub position: u64,
+    /// What to add there. Without it, the answer has what follows.
+    pub add: Option<Excerpt>,
 }
 
 /// The answer to the [`ConsoleRequest`] of the same name.
@@ -53,6 +67,8 @@ pub enum ConsoleAnswer {
     Search(Vec<(WallMs, String)>),
     /// The keys are queued for the BMC.
     Type,
+    /// What the copy has after the position, if that was asked for.
+    Copy(Option<Excerpt>),
 }
 
 /// What the serial console of a machine is connected to.
