@@ -99,6 +99,14 @@ impl Machines for HeldWrites {
         self.inner.console(target, terminal)
     }
 
+    fn vnc<'a>(
+        &'a self,
+        target: &'a ConsoleTarget,
+        client: std::net::TcpStream,
+    ) -> BoxFuture<'a, Result<(), BmcError>> {
+        self.inner.vnc(target, client)
+    }
+
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {
         self.inner.forget(target)
     }

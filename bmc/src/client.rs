@@ -1,7 +1,7 @@
 //! [`BmcClient`]: the production implementation of the [`Machines`] port. It looks at what kind of BMC a node has and hands
 //! the call to that protocol's client; no decision is made here.
 
-use crate::console::{logins::Logins, ssh};
+use crate::console::{logins::Logins, ssh, viewer, vnc};
 use crate::ipmi::IpmiClient;
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
@@ -72,6 +72,12 @@ impl Machines for BmcClient {
     ) -> BoxFuture<'a, ()> {
         match target {
             ConsoleTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
+            ConsoleTarget::Graphical(bmc, _) => Box::pin(viewer::find(
+                &self.redfish,
+                bmc,
+                self.logins.of(target),
+                terminal,
+            )),
             ConsoleTarget::Ssh(ssh) => Box::pin(ssh::console(
                 &self.redfish,
                 ssh,
@@ -79,6 +85,17 @@ impl Machines for BmcClient {
                 terminal,
             )),
         }
+    }
+
+    fn vnc<'a>(
+        &'a self,
+        target: &'a ConsoleTarget,
+        client: std::net::TcpStream,
+    ) -> BoxFuture<'a, Result<(), BmcError>> {
+        let ConsoleTarget::Graphical(bmc, Some(server)) = target else {
+            return Box::pin(async { Ok(()) });
+        };
+        Box::pin(vnc::relay(bmc, server, self.logins.of(target), client))
     }
 
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {

@@ -5,6 +5,7 @@ Usage: console.py <baton> <admin URL>
 
 import os
 import pty
+import re
 import select
 import shutil
 import subprocess
@@ -51,4 +52,7 @@ with sync_playwright() as playwright:
     assert termios.tcgetattr(terminal) == before
     page.get_by_label("Lines with").press_sequentially("/BOOT\n")
     expect(page.get_by_role("cell", name=MARKUP)).to_be_visible()
+    page.goto(f"{base}/#/node/sim-00001")
+    page.get_by_role("button", name="Enable the console").click()
+    expect(page.get_by_role("link", name="Open the screen")).to_have_attribute("href", re.compile("/irc.html$"))
 assert "simulated login: ls /boot" in subprocess.check_output([*command, "--search", "ls /"], text=True)

@@ -425,7 +425,16 @@ fn unlisted_clients_and_consoles_beyond_the_limit_are_refused() {
 #[test]
 fn the_page_and_a_terminal_share_the_console_of_a_simulated_machine() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--conductors", "1"]);
+    let dev = Dev::start_with(
+        2,
+        data.path(),
+        &["--conductors", "1", "--personality", "ilo"],
+    );
+    let graphical =
+        r#"[{"op": "add", "path": "/console_interface", "value": "redfish-graphical"}]"#;
+    eventually("the interface", || {
+        exchange(dev.api(1), "PATCH", "/v1/nodes/sim-00001", graphical)
+    });
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/console.py");
     let admin = format!("http://127.0.0.1:{}", dev.admin(1));
     let tools = on_path(Path::new("playwright")).expect("run scripts/setup");

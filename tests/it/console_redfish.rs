@@ -5,11 +5,12 @@
 use crate::support::{Client, Dev, Running, eventually, exchange, get, on_path};
 use serde_json::{Value, json};
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 /// A Redfish machine for each of these personalities.
@@ -302,4 +303,92 @@ fn another_host_key_gets_no_password_and_a_refused_one_is_sent_once() {
     node.has("problem", "driver_info");
     assert!(node.get("")["driver_info"]["redfish_password"].is_null());
     drop(dev);
+}
+
+#[test]
+fn a_graphical_console_is_a_link_where_the_bmc_has_a_viewer() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, nodes) = dev(&data, "3", &[&VENDORS[..], &["generic"]].concat());
+    let mut client = Client::start(&dev, 1);
+    nodes.iter().for_each(|node| node.open("redfish-graphical"));
+    dev.kill(2);
+    for (node, path) in
+        nodes
+            .iter()
+            .zip([Some("console"), Some("irc.html"), Some(""), Some(""), None])
+    {
+        eventually("the BMC to be asked", || {
+            (!node
+                .get("/states/console")
+                .to_string()
+                .contains("connecting"))
+            .then_some(())
+        });
+        let info = &client.table(&["node", "console", "show", &node.name])["console_info"];
+        let address = &node.get("")["driver_info"]["redfish_address"];
+        assert_eq!(
+            info["url"],
+            json!(path.map(|path| format!("{}/{path}", address.as_str().unwrap())))
+        );
+        assert_eq!(
+            info["problem"].to_string().contains("no GraphicalConsole"),
+            path.is_none()
+        );
+    }
+    dev.stop();
+}
+
+#[test]
+fn nova_gets_the_screen_of_a_vnc_server_until_the_tenant_changes() {
+    let data = tempfile::tempdir().unwrap();
+    let (mut dev, nodes) = dev(&data, "1", &["idrac"]);
+    dev.join_cloud("", "[console]\nsocat_address = \"127.0.0.1\"\n");
+    let (node, file) = (&nodes[0], data.path().join("vncpasswd"));
+    // "password", as `vncpasswd` stores it.
+    fs::write(&file, 0xdbd8_3cfd_727a_1458_u64.to_be_bytes()).unwrap();
+    let listener = TcpListener::bind((node.bmc(), 0)).unwrap();
+    node.set(json!({"redfish_vnc_port": listener.local_addr().unwrap().port(), "redfish_vnc_password": "wrong"}));
+    let mut server = Command::new("Xtigervnc");
+    server
+        .args(
+            "-inetd -nolock -nolisten unix -desktop machine -SecurityTypes VncAuth -rfbauth"
+                .split(' '),
+        )
+        .arg(file);
+    let _server = Running(server.stdin(OwnedFd::from(listener)).spawn().unwrap());
+    node.open("redfish-graphical");
+    let nova = |expected: &str| {
+        node.get("/states/console");
+        let mut python = Command::new(
+            on_path(Path::new("nova-novncproxy"))
+                .unwrap()
+                .with_file_name("python3"),
+        );
+        python.arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/it/console_vnc.py"
+        ));
+        python.args([&format!("http://127.0.0.1:{}", node.api), &node.name]);
+        let mut nova = Running(python.stdout(Stdio::piped()).spawn().unwrap());
+        let line = BufReader::new(nova.0.stdout.as_mut().unwrap())
+            .lines()
+            .next();
+        assert_eq!(line.unwrap().unwrap(), expected);
+        nova
+    };
+    nova("no session with the BMC");
+    assert!(dev.logs().contains("check redfish_vnc_password"));
+    node.set(json!({"redfish_vnc_password": "password"}));
+    assert_eq!(
+        node.get("")["driver_info"]["redfish_vnc_password"],
+        "******"
+    );
+    let mut watching = nova("machine");
+    node.send(
+        "PATCH",
+        "",
+        &json!([{"op": "add", "path": "/lessee", "value": "next"}]),
+    );
+    assert!(watching.0.wait().unwrap().success());
+    dev.stop();
 }

@@ -20,6 +20,9 @@ const READERS_MAX: usize = 16;
 /// How long a request waits for output, or for room for its keys. The router gives a conductor five seconds.
 const WAIT: Duration = Duration::from_secs(3);
 
+/// The problem of a console before its first attempt has ended.
+pub(super) const CONNECTING: &str = "connecting to the BMC";
+
 /// See the module.
 pub(crate) struct Line {
     pub(super) all: Arc<Consoles>,
@@ -39,7 +42,8 @@ struct State {
     /// Why there is no session.
     problem: Option<String>,
     /// Of the TCP port, or why there is none; `None` before the first attempt.
-    url: Option<Result<String, String>>,
+    url: Option<Result<Option<String>, String>>,
+    viewer: Option<String>,
     keys: Vec<u8>,
     /// The last requests that typed. The router repeats one whose answer was lost.
     typed: VecDeque<RequestId>,
@@ -130,7 +134,7 @@ impl Line {
         self.state().boot.as_mut()?.last_lines()
     }
 
-    pub(super) fn set_url(&self, url: Result<String, String>) {
+    pub(super) fn set_url(&self, url: Result<Option<String>, String>) {
         self.state().url = Some(url);
     }
 
@@ -213,8 +217,16 @@ impl Line {
         match request {
             // `Copies` gets these before they reach a node.
             ConsoleRequest::Copy(_) => Err(NodeError::NotOwner(None)),
-            ConsoleRequest::Url if self.all.options.socat_address.is_none() => {
-                Ok(ConsoleAnswer::Url(None))
+            ConsoleRequest::Viewer => {
+                let known = self.until(|state| match state.problem.as_deref() {
+                    Some(CONNECTING) => None,
+                    Some(problem) => Some(Err(problem.to_owned())),
+                    None => state.viewer.clone().map(Ok),
+                });
+                let known = timeout(WAIT, known).await;
+                Ok(ConsoleAnswer::Viewer(
+                    known.unwrap_or_else(|_| Err(CONNECTING.to_owned())),
+                ))
             }
             ConsoleRequest::Url => {
                 let url = self.state().url.clone().ok_or(NodeError::NotOwner(None))?;
@@ -222,7 +234,7 @@ impl Line {
                     reason: reason.into(),
                     retry_after_s: 1,
                 })?;
-                Ok(ConsoleAnswer::Url(Some(url)))
+                Ok(ConsoleAnswer::Url(url))
             }
             ConsoleRequest::Read(after) => self.read(after).await,
             ConsoleRequest::Search(words) => {
@@ -266,6 +278,10 @@ impl Line {
 impl Terminal for Line {
     fn connected(&self, outcome: Result<(), &BmcError>) {
         self.set_problem(outcome.err().map(ToString::to_string));
+    }
+
+    fn found_viewer(&self, url: String) {
+        self.state().viewer = Some(url);
     }
 
     fn printed(&self, bytes: &[u8]) {

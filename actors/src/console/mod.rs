@@ -8,6 +8,7 @@ mod port;
 mod shared;
 
 pub(crate) use copies::Copies;
+pub(crate) use port::Service;
 pub(crate) use shared::Consoles;
 
 use baton_model::console::Tenancy;
@@ -29,8 +30,8 @@ pub(crate) struct Console {
     /// With the reason for its login: a refused one is not repeated without a new reason.
     session: Option<(ConsoleTarget, LogIndex, Task)>,
     boot: Option<Task>,
-    /// While it is enabled, with `ipmi_terminal_port`.
-    port: Option<(Option<u16>, Task)>,
+    /// While it is enabled.
+    port: Option<(Service, Task)>,
     linger: Option<Task>,
 }
 
@@ -54,16 +55,19 @@ impl Console {
     }
 
     /// Opens it for users, if the conductor has room.
-    pub(crate) fn enable(&mut self, node: NodeId, port: Option<u16>) {
+    pub(crate) fn enable(&mut self, node: NodeId, port: Service) {
         if self.port.as_ref().is_none_or(|(has, _)| *has != port)
             && let Some(kept) = self.line.enable(node, self.tenancy.since)
         {
             self.linger = None;
             self.session.take_if(|(.., task)| task.is_finished());
-            let line = self.line.clone();
+            let (line, service) = (self.line.clone(), port.clone());
             let task = self.line.all.spawn(async move {
                 line.fetch(&kept).await;
-                tokio::join!(port::serve(line.clone(), port), line.all.copies.send(&kept));
+                tokio::join!(
+                    port::serve(line.clone(), service),
+                    line.all.copies.send(&kept)
+                );
             });
             self.port = Some((port, task));
         }
@@ -114,7 +118,7 @@ impl Console {
                 });
                 self.session.get_or_insert_with(|| {
                     let (line, bmc) = (self.line.clone(), target.clone());
-                    line.set_problem(Some("connecting to the BMC".to_owned()));
+                    line.set_problem(Some(line::CONNECTING.to_owned()));
                     let session = async move {
                         line.fetched().await;
                         line.all.machines.console(&bmc, &*line).await;

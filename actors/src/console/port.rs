@@ -1,9 +1,10 @@
-//! The TCP port of a console, as Nova's serial proxy expects it: plain bytes both ways. It has no login, so only listed addresses
-//! may connect, and they get nothing that was printed before.
+//! The TCP port of a console, as Nova's proxies expect it: plain bytes both ways, or VNC. It has no login, so only listed
+//! addresses may connect, and they get nothing that was printed before.
 
 use super::line::Line;
 use super::shared::Consoles;
 use baton_model::console::History;
+use baton_model::driver::console::ConsoleTarget;
 use baton_model::port::console::Terminal as _;
 use std::error::Error;
 use std::io;
@@ -18,11 +19,23 @@ use tokio::time::{sleep, timeout};
 /// Between two attempts to get a port, a connection or the lease. The API waits three seconds for the port.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// What is behind the port.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Service {
+    /// With `ipmi_terminal_port`.
+    Serial(Option<u16>),
+    Vnc(ConsoleTarget),
+    /// A graphical console without VNC has no port.
+    Nothing,
+}
+
 /// Serves until it is dropped, which closes all connections.
-pub(super) async fn serve(line: Arc<Line>, port: Option<u16>) {
+pub(super) async fn serve(line: Arc<Line>, service: Service) {
     let all = &line.all;
-    let Some(ip) = all.options.socat_address else {
-        return;
+    let (ip, port, vnc) = match (all.options.socat_address, service) {
+        (Some(ip), Service::Serial(port)) => (ip, port, None),
+        (Some(ip), Service::Vnc(target)) => (ip, None, Some(target)),
+        (None, _) | (_, Service::Nothing) => return line.set_url(Ok(None)),
     };
     let (listener, address) = loop {
         match bind(all, ip, port).await {
@@ -33,11 +46,11 @@ pub(super) async fn serve(line: Arc<Line>, port: Option<u16>) {
         }
         sleep(PAUSE).await;
     };
-    line.set_url(Ok(if ip.is_unspecified() {
+    line.set_url(Ok(Some(if ip.is_unspecified() {
         format!("tcp://{}:{}", all.host, address.port())
     } else {
         format!("tcp://{address}")
-    }));
+    })));
     let (mut connections, mut has_warned) = (JoinSet::new(), false);
     loop {
         let Ok((stream, client)) = listener.accept().await else {
@@ -50,9 +63,13 @@ pub(super) async fn serve(line: Arc<Line>, port: Option<u16>) {
             .socat_allowed_clients
             .contains(&client.ip().to_canonical())
         {
-            let line = line.clone();
+            let (line, vnc) = (line.clone(), vnc.clone());
             connections.spawn(async move {
-                if let Err(error) = relay(&line, stream).await {
+                let ended = match vnc {
+                    Some(target) => relay_vnc(&line, &target, stream).await,
+                    None => relay(&line, stream).await,
+                };
+                if let Err(error) = ended {
                     tracing::debug!(%client, %error, "closed a connection to a console");
                 }
             });
@@ -85,6 +102,24 @@ async fn lease(line: &Line) {
     while !line.has_priority() {
         sleep(PAUSE).await;
     }
+}
+
+/// Ends when this conductor is cut off, for the same reason.
+async fn relay_vnc(
+    line: &Line,
+    target: &ConsoleTarget,
+    stream: TcpStream,
+) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let _place = line.admit()?;
+    let mut session = line.all.machines.vnc(target, stream.into_std()?);
+    while line.has_priority() {
+        if let Ok(ended) = timeout(PAUSE, &mut session).await {
+            return Ok(ended.inspect_err(
+                |error| tracing::warn!(%error, "could not open a graphical console"),
+            )?);
+        }
+    }
+    Ok(())
 }
 
 async fn relay(line: &Line, mut stream: TcpStream) -> Result<(), Box<dyn Error + Send + Sync>> {

@@ -1,10 +1,10 @@
 //! How a node actor keeps the serial console in line with the record.
 
 use super::{Ask, NodeActor};
-use crate::console::Console;
+use crate::console::{Console, Service};
 use actix::{AsyncContext as _, Context, ResponseFuture};
 use baton_model::console::{Tenancy, is_enabled};
-use baton_model::driver::console::{ConsoleTarget, IPMI};
+use baton_model::driver::console::{ConsoleTarget, GRAPHICAL, IPMI};
 use baton_model::driver::ipmi;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::RequestId;
@@ -40,7 +40,12 @@ impl NodeActor {
             .console
             .get_or_insert_with(|| Box::new(Console::new(all.clone(), Tenancy::of(&record))));
         if enabled {
-            console.enable(self.id, ipmi::terminal_port(&record.driver_info.to_map()));
+            let service = match &target {
+                Ok(vnc @ ConsoleTarget::Graphical(_, Some(_))) => Service::Vnc(vnc.clone()),
+                _ if &*record.interfaces.console == GRAPHICAL => Service::Nothing,
+                _ => Service::Serial(ipmi::terminal_port(&record.driver_info.to_map())),
+            };
+            console.enable(self.id, service);
         } else {
             console.disable();
         }

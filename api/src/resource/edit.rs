@@ -23,7 +23,8 @@ pub(crate) async fn show<T: Item>(
     resource: &'static Resource<T>,
 ) -> Result<Reply, ApiError> {
     let what = Selection::of_one(call, resource)?;
-    let item = item(cluster, call, resource).await?;
+    let mut item = item(cluster, call, resource).await?;
+    item.complete(cluster, call).await;
     Ok(Reply::json(what.document(call, &item)))
 }
 

@@ -54,6 +54,11 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
     /// Its record.
     fn record(&self) -> &Self::Record;
 
+    /// Adds what only a running conductor knows, when this one item is shown.
+    fn complete(&mut self, _: &Cluster, _: &Call) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// What a caller with this access gets in place of a field; `None`: the field.
     fn withheld(&self, _field: &str, _: &Access) -> Option<&'static str> {
         None

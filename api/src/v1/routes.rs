@@ -287,9 +287,9 @@ pub(crate) fn routes() -> Routes {
         .add(PUT, "/nodes/{node}/states/raid", "baremetal:node:set_raid_state", gate(12, Below::NotAcceptable),
             Partly("the step that creates the volumes checks the optional keys"), nodes::raid::set)
         .add(GET, "/nodes/{node}/states/console", "baremetal:node:get_console", None,
-            Partly("serial over IPMI and SSH; no graphical consoles"), nodes::console::show)
+            Partly("a graphical console is a link to the BMC, or its VNC server"), nodes::console::show)
         .add(PUT, "/nodes/{node}/states/console", "baremetal:node:set_console_state", None,
-            Partly("serial over IPMI and SSH; no graphical consoles"), nodes::console::set)
+            Partly("a graphical console is a link to the BMC, or its VNC server"), nodes::console::set)
         .add(GET, "/nodes/{node}/states/console/output", "baremetal:node:get_console", None,
             Support::Own, nodes::console::output)
         .add(GET, "/nodes/{node}/states/console/history", "baremetal:node:get_console", None,

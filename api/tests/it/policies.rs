@@ -223,6 +223,24 @@ async fn every_route_asks_whose_it_is() {
 }
 
 #[tokio::test]
+async fn the_link_to_a_bmc_is_only_for_those_who_may_see_its_address() {
+    let world = ruled("baremetal:node:get:driver_info: rule:system_admin\n").await;
+    world
+        .cluster
+        .apply(baton_model::command::Command::RaiseLevel(2));
+    let fields =
+        json!({"owner": "p1", "console_interface": "redfish-graphical", "console_enabled": true});
+    let path = format!(
+        "/v1/nodes/{}/states/console",
+        node(&world, ADMIN, fields).await
+    );
+    for (who, url) in [(ADMIN, Some("https://bmc/")), ("member,reader@p1", None)] {
+        let shown = ask(&world, who, Method::GET, &path, Value::Null).await;
+        assert_eq!(shown.expect(200).json()["console_info"]["url"], json!(url));
+    }
+}
+
+#[tokio::test]
 async fn reading_a_console_and_typing_on_it_are_two_rights() {
     let world = ruled("baremetal:node:set_console_state: rule:system_admin\n").await;
     let id = node(&world, ADMIN, json!({"owner": "p1", "lessee": "p2"})).await;

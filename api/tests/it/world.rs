@@ -25,6 +25,7 @@ use baton_model::port::BoxFuture;
 use baton_model::port::agent::Drives;
 use baton_model::port::cluster::{ChangeSink, ProposeError, Proposer};
 use baton_model::port::compute::Notifier;
+use baton_model::port::console::{ConsoleAnswer, ConsoleRequest};
 use baton_model::port::node::{NodeAnswer, NodeError, NodeGateway, NodeLive, NodeRequest};
 use baton_model::state::{ClusterState, StateView};
 use http_body_util::{BodyExt, Full};
@@ -264,6 +265,12 @@ impl NodeGateway for Owner {
                     Ok(NodeAnswer::Accepted)
                 }
                 NodeRequest::Connect(_) => Ok(NodeAnswer::Done),
+                NodeRequest::Console(ConsoleRequest::Url) => {
+                    Ok(NodeAnswer::Console(ConsoleAnswer::Url(None)))
+                }
+                NodeRequest::Console(ConsoleRequest::Viewer) => Ok(NodeAnswer::Console(
+                    ConsoleAnswer::Viewer(Ok("https://bmc/".into())),
+                )),
                 NodeRequest::Console(_) => Err(NodeError::NotOwner(None)),
                 NodeRequest::Inspect => Ok(NodeAnswer::Live(NodeLive {
                     confirmed_at: Some(WallMs(1_700_000_000_000)),

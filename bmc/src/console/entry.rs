@@ -70,6 +70,7 @@ mod tests {
                 vendor: Vendor::named(vendor).unwrap(),
                 serial,
                 shell: json!({"Port": 2022}),
+                has_viewer: false,
             };
             assert_eq!(
                 entry(&offer, port, None).ok(),

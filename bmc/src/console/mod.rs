@@ -5,3 +5,5 @@ pub(crate) mod logins;
 mod shell;
 pub(crate) mod ssh;
 mod tcp;
+pub(crate) mod viewer;
+pub(crate) mod vnc;

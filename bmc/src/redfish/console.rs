@@ -20,6 +20,8 @@ pub(crate) struct Offer {
     pub(crate) serial: Value,
     /// `SSH` of the manager's protocols: its own shell.
     pub(crate) shell: Value,
+    /// The system or its manager has a `GraphicalConsole` that is enabled.
+    pub(crate) has_viewer: bool,
 }
 
 /// The name or address of a BMC.
@@ -54,6 +56,9 @@ impl Conversation<'_> {
         let protocols = self.linked(&manager, "/NetworkProtocol").await?;
         Ok(Offer {
             vendor: self.link.vendor,
+            has_viewer: [&system, &manager]
+                .iter()
+                .any(|one| one["GraphicalConsole"]["ServiceEnabled"] == true),
             serial: system["SerialConsole"]["SSH"].clone(),
             shell: protocols.unwrap_or_default()["SSH"].clone(),
         })

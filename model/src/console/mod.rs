@@ -8,7 +8,7 @@ pub use filter::Filter;
 pub use history::{Excerpt, History};
 pub use screen::Screen;
 
-use crate::driver::console::{IPMI, SSH};
+use crate::driver::console::{GRAPHICAL, IPMI, SSH};
 use crate::ids::LogIndex;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 /// Whether the node has a console interface that baton serves.
 fn is_served(node: &NodeRecord) -> bool {
-    matches!(&*node.interfaces.console, IPMI | SSH)
+    matches!(&*node.interfaces.console, IPMI | SSH | GRAPHICAL)
 }
 
 /// Whether the node has such a console, and it is enabled.

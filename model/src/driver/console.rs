@@ -4,6 +4,7 @@ use super::ipmi::{self, IpmiTarget};
 use super::redfish::{self, RedfishTarget};
 use super::{BmcTarget, DriverInfoError, python};
 use crate::ids::NodeId;
+use crate::secret::Secret;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 
@@ -11,6 +12,8 @@ use std::sync::Arc;
 pub const IPMI: &str = "ipmitool-socat";
 /// The one for a serial console over SSH. Ironic has none.
 pub const SSH: &str = "redfish-ssh";
+/// The one for the screen of a machine.
+pub const GRAPHICAL: &str = "redfish-graphical";
 
 /// Longest text: room for the fingerprints of four host keys.
 const TEXT_MAX: usize = 255;
@@ -32,6 +35,18 @@ pub const SSH_PROPERTIES: &[(&str, &str)] = &[
     ),
 ];
 
+/// Those of [`GRAPHICAL`].
+pub const GRAPHICAL_PROPERTIES: &[(&str, &str)] = &[
+    (
+        "redfish_vnc_password",
+        "Password of the BMC's VNC server. Optional.",
+    ),
+    (
+        "redfish_vnc_port",
+        "Port of the BMC's VNC server, to relay it for Nova. Optional.",
+    ),
+];
+
 /// How to reach the console of one node. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConsoleTarget {
@@ -39,6 +54,17 @@ pub enum ConsoleTarget {
     Ipmi(Arc<IpmiTarget>),
     /// Serial over SSH.
     Ssh(Arc<SshTarget>),
+    /// The screen: the BMC's own viewer, and its VNC server if it has one.
+    Graphical(Arc<RedfishTarget>, Option<Arc<VncTarget>>),
+}
+
+/// The VNC server of a BMC.
+#[derive(Debug, PartialEq, Eq)]
+pub struct VncTarget {
+    /// `redfish_vnc_port`
+    pub port: u16,
+    /// `redfish_vnc_password`
+    pub password: Secret<String>,
 }
 
 /// A serial console over SSH.
@@ -92,6 +118,12 @@ impl ConsoleTarget {
                 command: text("redfish_ssh_command")?,
                 host_keys: text("redfish_ssh_host_key")?,
             })),
+            GRAPHICAL => {
+                let password = Secret::new(text("redfish_vnc_password")?.unwrap_or_default());
+                let vnc =
+                    port("redfish_vnc_port")?.map(|port| Arc::new(VncTarget { port, password }));
+                Self::Graphical(Arc::new(redfish::parse(node, info)?), vnc)
+            }
             _ => Self::Ipmi(Arc::new(ipmi::parse(node, info)?)),
         })
     }
@@ -101,6 +133,7 @@ impl ConsoleTarget {
     pub fn bmc(&self) -> BmcTarget {
         match self {
             Self::Ipmi(ipmi) => BmcTarget::Ipmi(ipmi.clone()),
+            Self::Graphical(redfish, _) => BmcTarget::Redfish(redfish.clone()),
             Self::Ssh(ssh) => BmcTarget::Redfish(ssh.redfish.clone()),
         }
     }

@@ -37,7 +37,11 @@ impl BmcTarget {
 }
 
 /// Each password of a `driver_info`, with the keys that say where it is sent, or what is run with it.
-pub const PASSWORDS: [(&str, &[&str]); 2] = [
+pub const PASSWORDS: [(&str, &[&str]); 3] = [
+    (
+        "redfish_vnc_password",
+        &["redfish_address", "redfish_vnc_port"],
+    ),
     ("ipmi_password", &["ipmi_address", "ipmi_port"]),
     (
         "redfish_password",

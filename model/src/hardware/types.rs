@@ -126,8 +126,13 @@ const fn redfish_hardware(slot: Slot) -> &'static [&'static str] {
         Slot::Power => &["redfish"],
         Slot::Raid => &["redfish", "no-raid", "agent"],
         Slot::Vendor => &["redfish", "no-vendor"],
-        // Not in Ironic, and so never the default: most of these BMCs also speak IPMI.
-        Slot::Console => &["no-console", "ipmitool-socat", "redfish-ssh"],
+        // The serial ones are not in Ironic. None is the default, since a node has only one.
+        Slot::Console => &[
+            "no-console",
+            "ipmitool-socat",
+            "redfish-ssh",
+            "redfish-graphical",
+        ],
         Slot::Deploy | Slot::Network | Slot::Rescue | Slot::Storage => generic(slot),
     }
 }
@@ -196,6 +201,7 @@ pub(super) fn properties_of(
         (_, "redfish" | "redfish-virtual-media" | "redfish-https") => redfish::properties(),
         (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => RAMDISK,
         (Slot::Console, "redfish-ssh") => console::SSH_PROPERTIES,
+        (Slot::Console, "redfish-graphical") => console::GRAPHICAL_PROPERTIES,
         (Slot::Rescue, "agent") => RESCUE,
         (Slot::Vendor, "fake") => FAKE_VENDOR,
         (Slot::Deploy | Slot::Inspect | Slot::Power | Slot::Rescue, "fake") => FAKE_ANY,

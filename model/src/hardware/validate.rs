@@ -87,7 +87,7 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         (Slot::Console, "ipmitool-shellinabox")
         | (Slot::Boot, "redfish-https") => not_implemented(node, slot, name),
         (_, "ipmitool" | "ipmitool-socat") => Validation::of(ipmi::parse(node.id, &info())),
-        (Slot::Console, "redfish-ssh") => Validation::of(ConsoleTarget::parse(node.id, name, &info())),
+        (Slot::Console, "redfish-ssh" | "redfish-graphical") => Validation::of(ConsoleTarget::parse(node.id, name, &info())),
         (_, "redfish") => Validation::of(redfish::parse(node.id, &info())),
         (Slot::Boot, "redfish-virtual-media") => {
             match Validation::of(redfish::parse(node.id, &info())) {

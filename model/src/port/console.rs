@@ -36,6 +36,8 @@ pub enum ConsoleRequest {
     },
     /// From the conductor of the node to another one.
     Copy(CopyRequest),
+    /// Where the BMC's own viewer of a graphical console is.
+    Viewer,
 }
 
 /// What is asked of the copy of a history.
@@ -69,12 +71,17 @@ pub enum ConsoleAnswer {
     Type,
     /// What the copy has after the position, if that was asked for.
     Copy(Option<Excerpt>),
+    /// Its URL, or why there is none.
+    Viewer(Result<String, String>),
 }
 
 /// What the serial console of a machine is connected to.
 pub trait Terminal: Send + Sync {
     /// The session has begun, or why there is none.
     fn connected(&self, outcome: Result<(), &BmcError>);
+
+    /// The BMC shows the screen of the machine at this URL.
+    fn found_viewer(&self, _url: String) {}
 
     /// The machine has printed this.
     fn printed(&self, bytes: &[u8]);

@@ -8,6 +8,7 @@ use super::console::Terminal;
 use crate::driver::BmcTarget;
 use crate::driver::console::ConsoleTarget;
 use crate::machine::{Answer, BmcError, Call};
+use std::net::TcpStream;
 use std::time::Duration;
 
 /// Access to all machines. Implementations keep sessions and connections warm per target (a bounded number, for a bounded
@@ -26,9 +27,18 @@ pub trait Machines: Send + Sync {
     ) -> BoxFuture<'a, Result<Answer, BmcError>>;
 
     /// Keeps the serial console of the machine connected to a terminal until the future is dropped. It ends if the BMC has no
-    /// console, or refuses the login.
+    /// console, or refuses the login. Of a graphical console, it only finds the viewer.
     fn console<'a>(&'a self, _: &'a ConsoleTarget, _: &'a dyn Terminal) -> BoxFuture<'a, ()> {
         Box::pin(async {})
+    }
+
+    /// Connects a VNC client to the screen of the machine until one of them leaves. The client needs no password.
+    fn vnc<'a>(
+        &'a self,
+        _: &'a ConsoleTarget,
+        _client: TcpStream,
+    ) -> BoxFuture<'a, Result<(), BmcError>> {
+        Box::pin(async { Ok(()) })
     }
 
     /// Ends the warm session with this BMC, if there is one, and forgets what was learned about it.

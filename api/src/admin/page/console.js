@@ -1,4 +1,4 @@
-// The serial console of a machine: its screen, the keyboard, and a search in what it has printed.
+// The serial console of a machine: its screen, the keyboard, and a search in what it has printed. Of a graphical one, the link.
 
 import { ask, confirm, el, section, table, trouble } from './draw.js';
 import { terminal } from './terminal.js';
@@ -31,7 +31,7 @@ const minute = (at) => new Date(at).toLocaleTimeString([], { timeStyle: 'short' 
 export const serialConsole = (node) => {
   const path = `${node}/states/console`;
   let [screen, cursor, keys] = [terminal(), null, []];
-  let [enabled, closed, reading, typing] = [false, false, false, false];
+  let [enabled, closed, reading, typing, graphical] = [false, false, false, false, false];
 
   /** One request at a time keeps the keys in order. After a failure, the rest of a command is not sent without its beginning. */
   const type = async (event, text) => {
@@ -60,7 +60,7 @@ export const serialConsole = (node) => {
   document.addEventListener('paste', paste);
 
   const say = (text) => { if (status.textContent !== text) status.textContent = text; };
-  const isWatched = () => enabled && !closed && !document.hidden;
+  const isWatched = () => enabled && !graphical && !closed && !document.hidden;
   const read = async () => {
     reading = true;
     while (isWatched()) {
@@ -84,6 +84,16 @@ export const serialConsole = (node) => {
     reading = false;
   };
 
+  const link = el('a', { target: '_blank', rel: 'noreferrer', hidden: true }, 'Open the screen at the BMC');
+  const findLink = async () => {
+    reading = true;
+    const info = await ask(path).then((state) => state.console_info, (error) => ({ problem: error.message }));
+    if (info?.url) link.href = info.url;
+    link.hidden = !info?.url;
+    say(info?.problem ?? 'The BMC asks for its own login.');
+    reading = false;
+  };
+
   const search = (event) => {
     event.preventDefault();
     ask(`${path}/history?${new URLSearchParams({ search: event.target.words.value })}`).then(({ lines }) => found.replaceChildren(
@@ -94,13 +104,13 @@ export const serialConsole = (node) => {
     onclick: async () => {
       const [wanted, text] = [!enabled, toggle.textContent];
       const effect = wanted ? 'Another program that has this console open at the BMC loses it.' : 'All its users are disconnected, and its history is lost.';
-      if (await confirm(`${text}?`, effect, text)) ask(path, 'PUT', { enabled: wanted }).catch(failed);
+      if ((graphical && wanted) || await confirm(`${text}?`, effect, text)) ask(path, 'PUT', { enabled: wanted }).catch(failed);
     },
   });
   const open = el('div', { class: 'console' }, shown, el('div', {},
     el('form', { class: 'actions', onsubmit: search },
       el('label', {}, 'Lines with ', el('input', { name: 'words', autocomplete: 'off', placeholder: 'any text' })), el('button', {}, 'Search')), found));
-  const root = section('Serial console', null, el('div', { class: 'actions' }, toggle, status), open);
+  const root = section('Console', null, el('div', { class: 'actions' }, toggle, link, status), open);
   root.hidden = true;
 
   return {
@@ -108,11 +118,13 @@ export const serialConsole = (node) => {
     show(record) {
       // While a conductor is taken over, the screen stays and keeps the keyboard.
       if (!record) return;
-      root.hidden = !['ipmitool-socat', 'redfish-ssh'].includes(record.console_interface);
+      graphical = record.console_interface === 'redfish-graphical';
+      root.hidden = !graphical && !['ipmitool-socat', 'redfish-ssh'].includes(record.console_interface);
       enabled = !root.hidden && record.console_enabled;
-      [open.hidden, status.hidden] = [!enabled, !enabled];
+      [open.hidden, status.hidden] = [!enabled || graphical, !enabled];
+      link.hidden ||= !enabled || !graphical;
       toggle.textContent = enabled ? 'Disable the console' : 'Enable the console';
-      if (!reading) read();
+      if (enabled && !reading) (graphical ? findLink : read)();
     },
     close() {
       closed = true;

@@ -7,7 +7,7 @@ use crate::http::error::ApiError;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use baton_model::console::is_enabled;
-use baton_model::driver::console::{ConsoleTarget, IPMI, SSH};
+use baton_model::driver::console::{ConsoleTarget, GRAPHICAL, IPMI, SSH};
 use baton_model::hardware::check_enabled;
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
@@ -33,7 +33,7 @@ pub(super) fn check_interface(
     interface: &str,
 ) -> Result<(), ApiError> {
     match (driver, interface) {
-        ("redfish", IPMI | SSH) => check_level(cluster),
+        ("redfish", IPMI | SSH | GRAPHICAL) => check_level(cluster),
         _ => Ok(()),
     }
 }
@@ -46,6 +46,13 @@ async fn ask(
 ) -> Result<ConsoleAnswer, ApiError> {
     if !is_enabled(node) {
         return Err(Refused::no_console(node.id).into());
+    }
+    if &*node.interfaces.console == GRAPHICAL
+        && !matches!(request, ConsoleRequest::Url | ConsoleRequest::Viewer)
+    {
+        return Err(ApiError::bad(
+            "The console of this node is graphical; see `baremetal node console show`.",
+        ));
     }
     check_level(cluster)?;
     let answer = cluster
@@ -75,6 +82,56 @@ fn cursor(text: &str) -> Result<Cursor, ApiError> {
         .ok_or_else(|| ApiError::bad("Invalid cursor: use that of the last output of the console."))
 }
 
+/// `console_info` of a graphical console.
+async fn graphical(cluster: &Cluster, call: &Call, node: &NodeRecord) -> Result<Value, ApiError> {
+    // The link and the errors have the address of the BMC.
+    const RULE: &str = "baremetal:node:get:driver_info";
+    let viewer = match call.access.check_also(RULE, || whose(node)) {
+        Ok(_) => match ask(cluster, call, node, ConsoleRequest::Viewer).await? {
+            ConsoleAnswer::Viewer(viewer) => viewer,
+            _ => return Err(ApiError::unexpected_reply()),
+        },
+        Err(_) => Err(format!("The link requires the permission {RULE}.")),
+    };
+    let (link, problem) = (viewer.as_ref().ok(), viewer.as_ref().err());
+    Ok(match ask(cluster, call, node, ConsoleRequest::Url).await? {
+        ConsoleAnswer::Url(Some(port)) => {
+            json!({"type": "vnc", "url": link, "problem": problem, "vnc": port})
+        }
+        _ => json!({"type": "link", "url": link, "problem": problem}),
+    })
+}
+
+/// The node with `vnc_host` and `vnc_port` in its `driver_internal_info`, where Nova looks for them. They are not stored: after a
+/// takeover, a stored port could lead to another machine.
+pub(super) async fn with_vnc_port(
+    cluster: &Cluster,
+    call: &Call,
+    node: &NodeRecord,
+) -> Option<NodeRecord> {
+    if &*node.interfaces.console != GRAPHICAL
+        || !node.driver_info.to_map().contains_key("redfish_vnc_port")
+        || call
+            .access
+            .check_also("baremetal:node:get_console", || whose(node))
+            .is_err()
+    {
+        return None;
+    }
+    let Ok(ConsoleAnswer::Url(Some(url))) = ask(cluster, call, node, ConsoleRequest::Url).await
+    else {
+        return None;
+    };
+    let (host, port) = url.strip_prefix("tcp://")?.rsplit_once(':')?;
+    let mut info = node.driver_internal_info.to_map();
+    info.insert("vnc_host".into(), host.trim_matches(['[', ']']).into());
+    info.insert("vnc_port".into(), port.parse::<u16>().ok()?.into());
+    Some(NodeRecord {
+        driver_internal_info: info.into(),
+        ..node.clone()
+    })
+}
+
 /// `GET …/states/console`.
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
@@ -89,6 +146,7 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
                 _ => json!({"type": "baton", "url": location(&call) + "/output"}),
             }
         }
+        GRAPHICAL if node.console_enabled => graphical(&cluster, &call, &node).await?,
         _ => Value::Null,
     };
     Ok(Reply::of(
@@ -102,7 +160,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     cluster
         .edit(&call, |node| {
             match &*node.interfaces.console {
-                IPMI | SSH if enabled => {
+                IPMI | SSH | GRAPHICAL if enabled => {
                     check_level(&cluster)?;
                     check_enabled(node, &cluster.options().enabled)?;
                     ConsoleTarget::parse(
@@ -112,7 +170,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
                     )
                     .map_err(|error| ApiError::bad(error.to_string()))?;
                 }
-                IPMI | SSH | "fake" => {}
+                IPMI | SSH | GRAPHICAL | "fake" => {}
                 // Its interface was changed while it was enabled.
                 _ if node.console_enabled && !enabled => {}
                 _ => return Err(unsupported(node, "console").into()),

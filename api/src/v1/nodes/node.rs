@@ -1,6 +1,6 @@
 //! `Node`: a node in the terms of the framework, and how a wish becomes edits of its record.
 
-use super::console::check_interface;
+use super::console::{check_interface, with_vnc_port};
 use crate::cluster::{Change, Cluster, edited, find_node, whose};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -83,6 +83,12 @@ impl Item for Node {
     fn find(state: &ClusterState, (): &(), call: &Call, ident: &str) -> Result<Self, ApiError> {
         let found = find_node(state, call, ident)?;
         Ok(Self::of(state, found.serial, found))
+    }
+
+    async fn complete(&mut self, cluster: &Cluster, call: &Call) {
+        if let Some(record) = with_vnc_port(cluster, call, self).await {
+            self.record = Arc::new(record);
+        }
     }
 
     fn serial(&self) -> u64 {

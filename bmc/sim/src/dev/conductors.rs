@@ -19,7 +19,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 const INTERFACES: &str = r#"enabled_hardware_types = ["fake-hardware", "ipmi", "redfish", "manual-management"]
 enabled_bios_interfaces = ["no-bios", "redfish", "fake"]
 enabled_boot_interfaces = ["ipxe", "pxe", "redfish-virtual-media", "fake"]
-enabled_console_interfaces = ["ipmitool-socat", "no-console", "redfish-ssh", "fake"]
+enabled_console_interfaces = ["ipmitool-socat", "no-console", "redfish-ssh", "redfish-graphical", "fake"]
 enabled_deploy_interfaces = ["autodetect", "direct", "ramdisk", "bootc", "fake", "noop"]
 enabled_firmware_interfaces = ["no-firmware", "redfish", "fake"]
 enabled_inspect_interfaces = ["agent", "no-inspect", "redfish", "fake"]

@@ -68,6 +68,7 @@ pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value
         "Actions": {"#Manager.Reset": {"target": format!("{prefix}{ROOT}/Managers/{}/Actions/Manager.Reset", p.manager)}},
         "PowerState": "On", "Status": {"State": "Enabled", "Health": "OK"},
         "NetworkProtocol": {"@odata.id": format!("{prefix}{ROOT}/Managers/{}/NetworkProtocol", p.manager)},
+        "GraphicalConsole": {"ServiceEnabled": p.name != "generic", "ConnectTypesSupported": ["KVMIP"]},
         "VirtualMedia": {"@odata.id": format!("{prefix}{ROOT}/Managers/{}/VirtualMedia", p.manager)},
         "Links": {"ManagerForServers": [{"@odata.id": format!("{prefix}{ROOT}/Systems/{}", p.system)}]},
     });

@@ -1,0 +1,33 @@
+//! The link to the BMC's own viewer. Nothing that the BMC says gets into it, and no credentials: its user logs in there.
+
+use super::logins::Login;
+use crate::reconnect::keep_connected;
+use crate::redfish::RedfishClient;
+use crate::redfish::console::host;
+use baton_model::driver::redfish::RedfishTarget;
+use baton_model::machine::BmcError;
+use baton_model::port::console::Terminal;
+use std::sync::Arc;
+
+/// Asks until the BMC has said whether it has one.
+pub(crate) async fn find(
+    redfish: &RedfishClient,
+    target: &Arc<RedfishTarget>,
+    login: Login<'_>,
+    terminal: &dyn Terminal,
+) {
+    keep_connected(terminal, || async {
+        let offer = login.guard(host(target), redfish.consoles(target)).await?;
+        if !offer.has_viewer {
+            return Err(BmcError::Unsupported {
+                bmc: host(target).into(),
+                operation: "graphical console",
+                reason: "it names no GraphicalConsole that is enabled".into(),
+            });
+        }
+        terminal.found_viewer(format!("{}/{}", target.origin, offer.vendor.viewer));
+        terminal.connected(Ok(()));
+        Ok(())
+    })
+    .await;
+}
