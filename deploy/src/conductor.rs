@@ -206,6 +206,14 @@ impl Deployments {
         }))))
     }
 
+    /// The firmware that is served at this address, for an upload.
+    ///
+    /// # Errors
+    /// Why there is none.
+    pub async fn firmware(self, address: Box<str>) -> Result<Served, String> {
+        self.0.files.open_firmware(&address).await
+    }
+
     /// Answers a machine or its BMC.
     pub async fn serve<B>(&self, peer: IpAddr, request: &Request<B>) -> Response<Served> {
         self.0.files.serve(peer, request).await

@@ -11,6 +11,7 @@ use crate::ids::{ConductorId, Epoch, IntentId, NodeId, Position, Revision, WallM
 use crate::json::Json;
 use crate::node::cleanup;
 use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable, clip};
+use crate::node::flash_guard;
 use crate::node::intent::Intent;
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Takeover, Verb};
@@ -314,6 +315,7 @@ impl Entry<'_> {
         let mut events = Vec::new();
         let (mut findings, mut ports, mut summary) = (Vec::new(), Vec::new(), None);
         let forgets_instance = act.changes.contains(&NodeChange::ForgetInstance);
+        let next_intent = record.next_intent;
         for change in act.changes {
             match change {
                 NodeChange::Findings { kind, body } => findings.push((kind, body)),
@@ -321,6 +323,9 @@ impl Entry<'_> {
                 NodeChange::Summary(text) => summary = Some(text),
                 change => self.change(&mut record, act.fence.session, change, &mut events)?,
             }
+        }
+        if record.next_intent != next_intent && self.state.level() >= 2 {
+            flash_guard::check(self.state, &record).map_err(Refusal::Rule)?;
         }
         // Nothing is refused any more, so the state may change.
         record.updated_at = Some(self.at);

@@ -1,10 +1,14 @@
 //! Firmware, RAID and resets through the real client, with conductors that die meanwhile.
 
+mod flows;
+mod transfers;
+
 use crate::deploy::reaches;
-use crate::support::{Client, Dev, eventually, exchange, get};
+use crate::support::{Client, Dev, eventually, exchange, get, on_path};
 use serde_json::{Value, json};
+use std::io::{Read as _, Write as _};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 
 /// What each firmware file has in it, and the SHA-1 of that (FIPS 180).
 const CONTENT: &str = "abc";
@@ -19,16 +23,24 @@ fn curl(arguments: &[&str]) -> String {
 }
 
 /// The address of a new file where conductors may read it.
-fn file(dev: &Dev, name: &str) -> String {
+fn file(dev: &Dev, name: &str, content: &str) -> String {
     let line = dev.line("image ");
     let (_, image) = line.trim().split_once("file://").expect("an image");
     let path = Path::new(image).with_file_name(name);
-    std::fs::write(&path, CONTENT).expect("written");
+    std::fs::write(&path, content).expect("written");
     format!("file://{}", path.display())
 }
 
-fn update(dev: &Dev, components: &[&str]) -> Value {
-    let setting = |name| json!({"component": name, "url": file(dev, &format!("{name}-9.9.bin")), "checksum": SHA1});
+/// A step that brings the components to version 9.9 with files of this content.
+fn update(dev: &Dev, components: &[&str], content: &str) -> Value {
+    let setting = |name: &&str| {
+        let url = file(
+            dev,
+            &format!("{}-9.9.bin", name.trim_end_matches(":1")),
+            content,
+        );
+        json!({"component": name, "url": url})
+    };
     let settings: Vec<Value> = components.iter().map(setting).collect();
     json!({"interface": "firmware", "step": "update", "args": {"settings": settings}})
 }
@@ -102,11 +114,30 @@ impl Machine {
         });
     }
 
+    /// Waits until the timeline has these words.
+    fn sees(&self, dev: &Dev, words: &str) {
+        eventually(words, || {
+            let node = get(
+                dev.admin(self.other),
+                &format!("/admin/v1/nodes/{}", self.name),
+            )?;
+            node["live"]["timeline"]
+                .to_string()
+                .contains(words)
+                .then_some(())
+        });
+    }
+
     /// How many components have the new version.
     fn updated(&mut self) -> usize {
         let table = self.client.table(&["node", "firmware", "list", &self.name]);
         let rows = table.as_array().expect("a table").iter();
-        rows.filter(|row| row["current_version"] == "9.9").count()
+        rows.filter(|row| {
+            row["current_version"] == "9.9"
+                && row["last_version_flashed"] == "9.9"
+                && row["initial_version"] != "9.9"
+        })
+        .count()
     }
 }
 
@@ -115,12 +146,12 @@ fn a_bios_is_updated_once_although_its_conductor_dies() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", "ilo"]);
     let mut machine = Machine::new(&dev);
-    let mut step = update(&dev, &["bios"]);
+    let mut step = update(&dev, &["bios"], CONTENT);
+    step["args"]["settings"][0]["checksum"] = SHA1.into();
     // The address must still work when the test has found it.
     step["args"]["settings"][0]["wait"] = 2.into();
     machine.clean(&[step]);
     machine.has_task(&dev, 1);
-    // The simulated BMC fetches nothing, so the test does.
     let task = machine.bmc("TaskService/Tasks/1");
     let sent: Value =
         serde_json::from_str(task["Payload"]["JsonBody"].as_str().expect("text")).expect("JSON");
@@ -145,7 +176,7 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     let name = machine.name.clone();
     let outside = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&outside, CONTENT).expect("written");
-    let good = file(&dev, "bios-9.9.bin");
+    let good = file(&dev, "bios-9.9.bin", CONTENT);
     for (url, checksum, words) in [
         (good.clone(), "0".repeat(64), "does not have the checksum"),
         (
@@ -181,6 +212,42 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     dev.stop();
 }
 
+/// A real browser.
+struct Browser(Child);
+
+impl Browser {
+    fn start() -> Self {
+        let tools = on_path(Path::new("keystone-manage")).expect("run scripts/setup");
+        let mut python = Command::new(tools.with_file_name("python3"));
+        python.arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/it/page_shows.py"
+        ));
+        Self(
+            python
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .spawn()
+                .expect("Python starts"),
+        )
+    }
+
+    fn shows(&mut self, dev: &Dev, machine: &Machine, pattern: &str) {
+        let (port, name) = (dev.admin(machine.other), &machine.name);
+        let input = self.0.stdin.as_mut().expect("piped");
+        writeln!(input, "http://127.0.0.1:{port}/#/node/{name} {pattern}").expect("it listens");
+        let output = self.0.stdout.as_mut().expect("piped");
+        output.read_exact(&mut [0; "seen\n".len()]).expect(pattern);
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        // This closes its input, which ends it.
+        drop(self.0.wait());
+    }
+}
+
 /// Everything for one machine. Its conductor is killed during the task of this number.
 fn walk(vendor: &str, task: u8) {
     let data = tempfile::tempdir().expect("a directory");
@@ -197,17 +264,38 @@ fn walk(vendor: &str, task: u8) {
         "--target-raid-config",
         &target.to_string(),
     ]);
+    let mut browser = Browser::start();
+    browser.shows(&dev, &machine, "nic:11.01.0Baton");
     machine.clean(&[
-        update(&dev, &["bmc", "bios"]),
+        update(&dev, &["bmc", "bios"], "takes_ms=12000"),
+        update(&dev, &["nic:1"], CONTENT),
         step("raid", "create_configuration"),
         step("management", "clear_secure_boot_keys"),
     ]);
+    browser.shows(
+        &dev,
+        &machine,
+        r"Updating bmc Running, [1-9]\d? %.*Thenbios",
+    );
     machine.has_task(&dev, task);
+    if task == 2 {
+        // Its download is over, so it is not begun anew.
+        browser.shows(&dev, &machine, r"Updating bios Running, [1-9]");
+    }
     dev.kill(machine.owner);
+    if task == 1 {
+        browser.shows(&dev, &machine, r"Updating bios Running, \d+ %");
+    }
+    browser.shows(
+        &dev,
+        &machine,
+        r"bios9\.9.*bmc9\.9.*nic:19\.9.*\(root\)RAID 1100 GiB.*RAID 51920 GiB",
+    );
+    drop(browser);
     let node = machine.reaches(&dev, "manageable");
-    assert_eq!(machine.updated(), 2);
+    assert_eq!(machine.updated(), 3);
     assert_eq!(
-        machine.bmc("TaskService/Tasks/4")["TaskState"],
+        machine.bmc("TaskService/Tasks/5")["TaskState"],
         "Completed",
         "it is the last one"
     );
@@ -249,7 +337,7 @@ fn walk(vendor: &str, task: u8) {
 #[test]
 fn firmware_and_raid_of_four_vendors() {
     std::thread::scope(|scope| {
-        for (vendor, task) in [("xcc", 1), ("idrac", 2), ("ilo", 3), ("supermicro", 4)] {
+        for (vendor, task) in [("xcc", 1), ("idrac", 2), ("ilo", 4), ("supermicro", 5)] {
             scope.spawn(move || walk(vendor, task));
         }
     });

@@ -20,6 +20,7 @@ use baton_model::freshness::Watch;
 use baton_model::ids::NodeId;
 use baton_model::machine::BmcError;
 use baton_model::node::core::{self, Asker, FirstRead, Input, NodeCore, ReadError};
+use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::relatives::{Parent, dependents};
@@ -168,6 +169,7 @@ fn context<'a>(
         is_owner,
         other_holds,
         has_children,
+        relative_flashes: relative_flashes(&state, record),
         parent: Parent::of(&state, record),
         now: shared.env.clock.now(),
         wall: shared.env.clock.wall(),

@@ -12,7 +12,7 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 12] = files! {
+static FILES: [(&str, &str, &str); 13] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "app.js": "text/javascript; charset=utf-8",
@@ -21,6 +21,7 @@ static FILES: [(&str, &str, &str); 12] = files! {
     "cluster.js": "text/javascript; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
     "draw.js": "text/javascript; charset=utf-8",
+    "firmware.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",
     "sensors.js": "text/javascript; charset=utf-8",

@@ -320,7 +320,7 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/nodes/{node}/bios/{setting}", "baremetal:node:bios:get", hidden(40), 
             BIOS, nodes::firmware::bios_setting)
         .add(GET, "/nodes/{node}/firmware", "baremetal:node:firmware:get", hidden(86), 
-            Partly("Redfish only: versions of BIOS and BMC, without `last_version_flashed`"), nodes::firmware::components)
+            Partly("Redfish only"), nodes::firmware::components)
         .add(GET, "/nodes/{node}/children", "baremetal:node:get", hidden(83), Full, nodes::children::list)
         .add(GET, "/nodes/{node}/vmedia", "baremetal:node:vmedia:get", hidden(93), Partly("Redfish only"), nodes::vmedia::list)
         .add(POST, "/nodes/{node}/vmedia", "baremetal:node:vmedia:attach", hidden(89),

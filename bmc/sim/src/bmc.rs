@@ -75,7 +75,7 @@ pub struct Bmc {
     ipmi: IpmiFace,
     /// When it has carried out all IPMI requests that have come.
     ipmi_free_at: Mono,
-    redfish: RedfishFace,
+    pub(crate) redfish: RedfishFace,
 }
 
 impl Bmc {

@@ -70,6 +70,9 @@ impl Conversation<'_> {
             }
             Call::ReadIndicators => self.read_indicators().await.map(Answer::Indicators),
             Call::ReadSubscriptions => self.read_subscriptions().await.map(Answer::Subscriptions),
+            Call::ReadTask(name) if call.is_about_upload() => {
+                self.read_upload(name).await.map(Answer::Task)
+            }
             Call::ReadTask(path) => self.read_task(path).await.map(Answer::Task),
             Call::ReadStorage => self.read_storage().await.map(Answer::Storage),
             Call::ReadMedia => self.read_media().await.map(Answer::Media),
@@ -93,7 +96,7 @@ impl Conversation<'_> {
     async fn command(&mut self, command: &BmcCommand) -> Result<Answer, BmcError> {
         let done = match command {
             BmcCommand::Job(numbered) => {
-                return Box::pin(self.start_job(&numbered.1))
+                return Box::pin(self.start_job(numbered.0, &numbered.1))
                     .await
                     .map(Answer::Receipt);
             }

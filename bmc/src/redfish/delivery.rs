@@ -153,7 +153,7 @@ impl Conversation<'_> {
         }
     }
 
-    fn build(
+    pub(super) fn build(
         &self,
         method: &Method,
         path: &Uri,
@@ -190,7 +190,7 @@ impl Conversation<'_> {
     }
 
     /// A new connection, with room made for it.
-    async fn connect(&mut self) -> Result<Stream, BmcError> {
+    pub(super) async fn connect(&mut self) -> Result<Stream, BmcError> {
         let shared = self.shared;
         self.turn.attempts.fetch_add(1, Ordering::Relaxed);
         if shared.pool.is_full() {

@@ -7,11 +7,11 @@
 use super::stream::Stream;
 use baton_model::causes::with_causes;
 use bytes::{Bytes, BytesMut};
-use http_body_util::Full;
-use hyper::body::{Body as _, Incoming};
+use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1;
 use hyper::{HeaderMap, Request, StatusCode, Version, header};
 use hyper_util::rt::TokioIo;
+use std::error::Error;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
@@ -20,6 +20,11 @@ use std::task::{Context, Poll};
 pub(super) const BODY_BYTES_MAX: usize = 256 * 1024;
 /// Largest head of an answer; also hyper's read buffer limit. Real heads stay under 2 KiB.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
+
+/// The body of a request.
+pub(super) trait Payload: Body<Data = Bytes, Error: Error + Send + Sync> + 'static {}
+
+impl<B: Body<Data = Bytes, Error: Error + Send + Sync> + 'static> Payload for B {}
 
 /// What a BMC answered.
 #[derive(Debug)]
@@ -44,7 +49,7 @@ pub(super) enum ExchangeError {
 /// future closes the connection.
 pub(super) async fn exchange(
     stream: Stream,
-    request: Request<Full<Bytes>>,
+    request: Request<impl Payload>,
 ) -> Result<(HttpAnswer, Option<Stream>), ExchangeError> {
     let (mut sender, connection) = http1::Builder::new()
         .max_buf_size(HEAD_BYTES_MAX)
@@ -81,7 +86,10 @@ pub(super) async fn exchange(
 }
 
 /// Reads the body up to [`BODY_BYTES_MAX`]. A body in one piece is not copied.
-async fn read_body(driver: &mut Driver, incoming: &mut Incoming) -> Result<Bytes, ExchangeError> {
+async fn read_body(
+    driver: &mut Driver<impl Payload>,
+    incoming: &mut Incoming,
+) -> Result<Bytes, ExchangeError> {
     let too_large =
         || ExchangeError::Malformed(format!("the answer is larger than {BODY_BYTES_MAX} bytes"));
     if incoming.size_hint().lower() > BODY_BYTES_MAX as u64 {
@@ -110,7 +118,7 @@ async fn read_body(driver: &mut Driver, incoming: &mut Incoming) -> Result<Bytes
 
 /// The next piece of the body; `None` at its end. Trailers carry nothing we ask for and are skipped.
 async fn next_data(
-    driver: &mut Driver,
+    driver: &mut Driver<impl Payload>,
     incoming: &mut Incoming,
 ) -> Result<Option<Bytes>, ExchangeError> {
     loop {
@@ -137,11 +145,11 @@ async fn next_data(
 }
 
 /// The connection half that moves bytes, polled beside whatever waits for them.
-struct Driver {
-    connection: Option<http1::Connection<TokioIo<Stream>, Full<Bytes>>>,
+struct Driver<B: Payload> {
+    connection: Option<http1::Connection<TokioIo<Stream>, B>>,
 }
 
-impl Driver {
+impl<B: Payload> Driver<B> {
     /// Moves what can be moved. The end of the connection shows in the response or body that waits for it.
     fn turn(&mut self, cx: &mut Context<'_>) {
         if let Some(connection) = &mut self.connection

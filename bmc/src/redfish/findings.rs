@@ -43,7 +43,7 @@ fn settings(bios: &Value) -> Option<Json> {
 }
 
 impl Conversation<'_> {
-    /// BIOS settings, and the versions of BIOS and BMC.
+    /// BIOS settings, and the versions of BIOS, BMC and network cards.
     pub(super) async fn read_findings(&mut self) -> Result<Findings, BmcError> {
         let system = self.read_system().await?;
         let bios = self.linked(&system, "/Bios").await?;
@@ -61,6 +61,7 @@ impl Conversation<'_> {
         };
         add("bios", answer::text(&system, "BiosVersion"));
         add("bmc", self.identify().await?.firmware);
+        components.extend(self.read_adapters(&system).await);
         Ok(Findings {
             bios,
             reset_pending,

@@ -1,10 +1,12 @@
 //! Sending jobs, and reading their tasks. Sources: DSP0266 §Asynchronous operations; DSP2046 UpdateService, Task, Manager and
-//! SecureBoot; Ironic `drac/management.py` for Dell's job queue.
+//! SecureBoot; Ironic `drac/management.py` for Dell's job queue; sushy `oem/dell` for its RAID service.
 
 use super::answer;
 use super::change::Order;
 use super::conversation::Conversation;
 use super::exchange::HttpAnswer;
+use super::multipart::Form;
+use super::upload;
 use baton_model::machine::{BmcError, Job, Receipt, Task, TaskState};
 use bytes::Bytes;
 use hyper::{Method, StatusCode, Uri, header};
@@ -17,6 +19,26 @@ const WANTS_RESTART: [&str; 4] = [
     "AwaitToUpdate",
     "JCP001",
 ];
+
+/// How a job begins.
+enum Start<'a> {
+    Request(Order),
+    Upload(Form),
+    FinishUpload(&'a str),
+}
+
+fn message_id(message: &Value) -> Option<&str> {
+    message["MessageId"].as_str()?.rsplit('.').next()
+}
+
+/// Whether a message says that the file was not fetched. DMTF's is used for any address, so it has to name that of the file. `RED006`
+/// is Dell's. `TransferFailed` does not count: it is about the way from the BMC to the component.
+fn is_not_fetched(message: &Value) -> bool {
+    match message_id(message) {
+        Some("CouldNotEstablishConnection") => message.to_string().contains("/firmware/"),
+        id => id == Some("RED006"),
+    }
+}
 
 /// Where the BMC tells how an accepted job goes. The task is better than its monitor, which may answer only once at the end.
 fn task_of(accepted: &HttpAnswer) -> Option<Uri> {
@@ -42,13 +64,15 @@ fn task(resource: &Value) -> Option<Task> {
         "New" | "Starting" | "Pending" | "Scheduled" => TaskState::Waiting,
         _ => TaskState::Running,
     };
-    let message = resource["Messages"]
+    let messages = resource["Messages"]
         .as_array()
-        .and_then(|all| all.last())
-        .unwrap_or(resource);
-    let id = message["MessageId"]
-        .as_str()
-        .and_then(|id| id.rsplit('.').next());
+        .map_or(std::slice::from_ref(resource), Vec::as_slice);
+    let not_fetched = messages
+        .iter()
+        .find(|message| state == TaskState::Failed && is_not_fetched(message));
+    let state = not_fetched.map_or(state, |_| TaskState::NotReceived);
+    let message = not_fetched.or(messages.last()).unwrap_or(resource);
+    let id = message_id(message);
     let percent = resource["PercentComplete"]
         .as_u64()
         .map(|percent| format!("{percent} %"));
@@ -79,8 +103,8 @@ fn without_addresses(words: &str) -> String {
 
 impl Conversation<'_> {
     /// Starts a job, with one request that changes something.
-    pub(super) async fn start_job(&mut self, job: &Job) -> Result<Receipt, BmcError> {
-        let order = self.order(job).await.map_err(|error| match error {
+    pub(super) async fn start_job(&mut self, number: u64, job: &Job) -> Result<Receipt, BmcError> {
+        let start = self.prepare(job).await.map_err(|error| match error {
             // Only reads have left, so the job is not in doubt and may be tried again.
             BmcError::Garbled { bmc, reason, .. } | BmcError::Unreachable { bmc, reason } => {
                 BmcError::Busy {
@@ -91,48 +115,102 @@ impl Conversation<'_> {
             }
             error => error,
         })?;
-        let body = order.body.map(|body| Bytes::from(body.to_string()));
-        let method = if body.is_some() {
-            Method::POST
-        } else {
-            Method::DELETE
+        let uploads = |task| Receipt {
+            task: Some(task),
+            at_restart: false,
         };
-        let told = self.request(&method, &order.target, body).await?;
+        let (told, at_restart) = match start {
+            Start::Upload(form) => return Ok(uploads(self.plan_upload(number, form))),
+            Start::FinishUpload(task) => match self.finish_upload(task).await? {
+                Some(told) => (told, false),
+                // The next poll says that it was interrupted.
+                None => return Ok(uploads(task.into())),
+            },
+            Start::Request(order) => {
+                let body = order.body.map(|body| Bytes::from(body.to_string()));
+                let method = if body.is_some() {
+                    Method::POST
+                } else {
+                    Method::DELETE
+                };
+                (
+                    self.request(&method, &order.target, body).await?,
+                    order.at_restart,
+                )
+            }
+        };
         self.judge_change(&told)?;
         Ok(Receipt {
             task: task_of(&told).map(|path| path.to_string().into()),
-            at_restart: order.at_restart,
+            at_restart,
         })
     }
 
-    async fn order(&mut self, job: &Job) -> Result<Order, BmcError> {
+    async fn prepare_flash(
+        &mut self,
+        system: &Value,
+        address: &str,
+        targets: Option<&[Box<str>]>,
+    ) -> Result<Start<'static>, BmcError> {
+        self.image = Some(address.into());
+        let root = self.required(&self.root_path()?).await?;
+        // AMI and HPE Cray EX require the protocol.
+        let protocol = if address.starts_with("https:") {
+            "HTTPS"
+        } else {
+            "HTTP"
+        };
+        let systems = self.linked(&root, "/Systems").await?;
+        // Without a target, a BMC with several machines may update all of them.
+        let needs_target =
+            targets.is_none() && systems.is_none_or(|systems| answer::members(&systems).len() != 1);
+        let service = self
+            .linked(&root, "/UpdateService")
+            .await?
+            .unwrap_or_default();
+        if let Some(target) = upload::needed(&service, protocol) {
+            if needs_target {
+                return Err(self.unsupported("it has several systems; set `targets` for the file, or [] to update all parts that it fits"));
+            }
+            return Ok(Start::Upload(Form {
+                target,
+                address: address.into(),
+                parameters: self.upload_parameters(system, targets).await?,
+                bytes_max: service["MaxImageSizeBytes"].as_u64(),
+            }));
+        }
+        let mut body = json!({"ImageURI": address, "TransferProtocol": protocol});
+        if needs_target {
+            body["Targets"] = json!([self.system_path().await?.path()]);
+        } else if let Some(targets) = targets {
+            body["Targets"] = json!(targets);
+        }
+        self.by_action(&service, "#UpdateService.SimpleUpdate", body)
+    }
+
+    /// Reads what the job needs. The first read also shows whether the BMC session of the job was ended.
+    async fn prepare<'j>(&mut self, job: &'j Job) -> Result<Start<'j>, BmcError> {
         let system = self.read_system().await?;
         let (resource, action, body) = match job {
-            Job::CreateVolume(new) => return self.order_volume(new).await,
+            Job::CreateVolume(new) => return self.order_volume(new).await.map(Start::Request),
             Job::DeleteVolume { collection, path } => {
-                return self.order_deletion(collection, path).await;
+                return self
+                    .order_deletion(collection, path)
+                    .await
+                    .map(Start::Request);
             }
-            Job::Flash(image) => {
-                self.image = Some(image.clone());
-                let root = self.required(&self.root_path()?).await?;
-                // AMI and HPE Cray EX require the protocol.
-                let protocol = if image.starts_with("https:") {
-                    "HTTPS"
-                } else {
-                    "HTTP"
-                };
-                let mut body = json!({"ImageURI": image, "TransferProtocol": protocol});
-                let systems = self.linked(&root, "/Systems").await?;
-                // Without a target, a BMC with several machines may update all of them.
-                if systems.is_none_or(|systems| answer::members(&systems).len() != 1) {
-                    body["Targets"] = json!([self.system_path().await?.path()]);
-                }
-                (
-                    self.linked(&root, "/UpdateService").await?,
-                    "#UpdateService.SimpleUpdate",
-                    body,
-                )
+            Job::Flash { address, targets } => {
+                return self
+                    .prepare_flash(&system, address, targets.as_deref())
+                    .await;
             }
+            Job::FinishUpload(task) => return Ok(Start::FinishUpload(task)),
+            Job::ClearForeign(controller) => (
+                self.linked(&system, "/Links/Oem/Dell/DellRaidService")
+                    .await?,
+                "#DellRaidService.ClearForeignConfig",
+                json!({"TargetFQDD": controller}),
+            ),
             Job::RestartBmc => {
                 let manager = self.first_manager(&system).await?;
                 let allowed =
@@ -171,14 +249,24 @@ impl Conversation<'_> {
                 )
             }
         };
-        let target = resource
-            .and_then(|resource| answer::link(resource["Actions"][action]["target"].as_str()?));
-        Ok(Order {
+        self.by_action(&resource.unwrap_or_default(), action, body)
+    }
+
+    fn by_action(
+        &self,
+        resource: &Value,
+        action: &str,
+        body: Value,
+    ) -> Result<Start<'static>, BmcError> {
+        let target = resource["Actions"][action]["target"]
+            .as_str()
+            .and_then(answer::link);
+        Ok(Start::Request(Order {
             target: target
                 .ok_or_else(|| self.unsupported(&format!("it has no action {action}")))?,
             body: Some(body),
             at_restart: false,
-        })
+        }))
     }
 
     async fn first_manager(&mut self, system: &Value) -> Result<Value, BmcError> {

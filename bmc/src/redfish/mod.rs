@@ -3,7 +3,7 @@
 //! A read in steady state is one GET on a kept-alive connection, driven by the caller's own task. Per BMC there is at
 //! most one connection and one session, and one conversation at a time; all of that is kept in a bounded pool and ended
 //! when idle. Each call ends within its budget, logins, reconnects and handshakes included; a call that is dropped closes
-//! its connection.
+//! its connection. Only an upload of firmware has a second connection, and outlasts its call.
 //!
 //! Layers, each knowing only the ones before: `answer` (JSON), `tls` and `stream` (a connection), `exchange` (one request),
 //! `pool` (what is kept), `delivery` (which connection), `conversation` and `failure` (statuses, words), `session` (logging
@@ -11,6 +11,7 @@
 //!
 //! Not here: when to make a call again, and how often. That is the sync pool's business.
 
+mod adapters;
 mod answer;
 mod bios;
 mod boot;
@@ -29,6 +30,7 @@ mod inventory;
 mod jobs;
 mod light;
 mod media;
+mod multipart;
 mod overrides;
 mod parts;
 mod pool;
@@ -42,6 +44,7 @@ mod storage;
 mod stream;
 mod system;
 mod tls;
+mod upload;
 mod virtual_cd;
 
 pub use config::RedfishConfig;
@@ -50,6 +53,7 @@ pub use stats::RedfishStats;
 
 use self::config::{Period, connections_allowed};
 use self::conversation::Conversation;
+use self::multipart::Uploads;
 use self::pool::{Limits, Link, Pool, Retired};
 use self::stats::Counters;
 use self::stream::Endpoint;
@@ -97,6 +101,7 @@ struct Shared {
     /// Logouts in the background; [`RedfishClient::close`] waits for them.
     logouts: TaskTracker,
     logout_permits: Arc<Semaphore>,
+    uploads: Uploads,
 }
 
 /// Talks to all Redfish BMCs. Cheap to clone; clones share everything.
@@ -139,6 +144,7 @@ impl RedfishClient {
                 counters: Counters::default(),
                 logouts: TaskTracker::new(),
                 logout_permits: Arc::new(Semaphore::new(LOGOUTS_MAX)),
+                uploads: Uploads::default(),
             }),
         }
     }

@@ -8,6 +8,7 @@
 
 use super::answer::ResetAction;
 use super::config::Period;
+use super::multipart::Upload;
 use super::stream::{Endpoint, Stream};
 use super::tls::TicketSlot;
 use crate::vendor::Vendor;
@@ -77,6 +78,8 @@ pub(super) struct Link {
     pub(super) reuse: Reuse,
     /// An image that the BMC is inserting.
     pub(super) insertion: Option<Box<Insertion>>,
+    /// Firmware that is being sent to it.
+    pub(super) upload: Option<Box<Upload>>,
     /// Shared with the link's place in the table.
     retired: Arc<AtomicBool>,
 }
@@ -103,6 +106,7 @@ impl Link {
             any_encoding: false,
             reuse: Reuse::default(),
             insertion: None,
+            upload: None,
             retired,
         }
     }

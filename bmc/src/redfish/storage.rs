@@ -33,7 +33,7 @@ fn drive((path, found): &(Uri, Value)) -> Drive {
         .iter()
         .filter_map(|pointer| found.pointer(pointer)?.as_str());
     let unfit = if states.any(|state| state.to_ascii_lowercase().contains("foreign")) {
-        Some("has a foreign configuration")
+        Some(Drive::FOREIGN)
     } else if found["HotspareType"]
         .as_str()
         .is_some_and(|kind| kind != "None")

@@ -1,17 +1,47 @@
 //! Firmware for BMCs. It is fetched like a kernel, so the rules for images say from where. A BMC gets the bytes that were checked,
 //! or nothing.
 
-use super::{Files, Refusal, StoredReader};
+use super::{Files, Refusal, Served, StoredReader};
 use crate::background;
 use crate::boot::{BootError, BootFile};
 use crate::image::ImageError;
 use crate::store::Stored;
+use baton_model::ids::NodeId;
 use baton_model::machine::{AgentFailure, FirmwareFile, FirmwareSource};
 use data_encoding::HEXLOWER;
 use hyper::StatusCode;
 use sha2::Digest;
+use std::collections::BTreeMap;
 use std::io::{self, Read as _};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::OnceCell;
+
+/// Checksums that are remembered: a dozen files for each of twenty models.
+const CHECKSUMS_MAX: usize = 256;
+
+/// The SHA-256 of a file, and the number of digits of another checksum.
+type ChecksumKey = (Box<str>, usize);
+
+/// Checksums of files, so that a thousand updates read their file once.
+#[derive(Default)]
+pub(super) struct Checksums(Mutex<BTreeMap<ChecksumKey, Arc<OnceCell<String>>>>);
+
+impl Checksums {
+    async fn of(&self, stored: &Arc<Stored>, digits: usize) -> Result<String, String> {
+        let cell = {
+            let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            if all.len() > CHECKSUMS_MAX {
+                all.clear();
+            }
+            Arc::clone(
+                all.entry((stored.label().sha256.clone(), digits))
+                    .or_default(),
+            )
+        };
+        let made = cell.get_or_try_init(|| checksum(Arc::clone(stored), digits));
+        made.await.cloned()
+    }
+}
 
 fn digest<D: Digest>(stored: Arc<Stored>) -> io::Result<String> {
     let mut file = StoredReader {
@@ -59,7 +89,9 @@ impl Files {
     ) -> Result<FirmwareFile, AgentFailure> {
         let stored = self.fetch_firmware(&source.url).await?;
         if let Some(expected) = &source.checksum {
-            let found = checksum(Arc::clone(&stored), expected.len())
+            let found = self
+                .checksums
+                .of(&stored, expected.len())
                 .await
                 .map_err(AgentFailure::never)?;
             if !found.eq_ignore_ascii_case(expected) {
@@ -73,6 +105,28 @@ impl Files {
             stored_as: label.key.clone(),
             sha256: label.sha256.clone(),
         })
+    }
+
+    /// What a BMC would get at this address.
+    pub(crate) async fn open_firmware(&self, address: &str) -> Result<Served, String> {
+        let offered = || {
+            let mut parts = address.rsplit('/').skip(2);
+            let (key, node) = (parts.next()?, parts.next()?.parse().ok()?);
+            self.attempts.firmware(NodeId(node), key)
+        };
+        let (source, file) = offered().ok_or("the update has ended")?;
+        let stored = self
+            .firmware(&source, &file)
+            .await
+            .map_err(|refusal| refusal.1)?;
+        let bytes = stored.label().bytes;
+        Ok(Served::new(
+            Box::new(StoredReader {
+                stored,
+                position: 0,
+            }),
+            bytes,
+        ))
     }
 
     /// Firmware that this conductor or another one has checked.

@@ -143,6 +143,7 @@ pub struct Files {
     attempts: Arc<dyn Attempts>,
     watch: Watch,
     media: Mutex<Media>,
+    checksums: firmware::Checksums,
 }
 
 /// Why there is no file: the status, and words for whoever looks at a machine's console.
@@ -178,6 +179,7 @@ impl Files {
             attempts,
             watch,
             media: Mutex::default(),
+            checksums: firmware::Checksums::default(),
         }
     }
 

@@ -35,6 +35,25 @@ fn with_first_versions(new: &Json, old: &Json) -> Json {
     Json::from_map(&all)
 }
 
+/// Notes each changed version as flashed, as Ironic does. Network cards stay if none is shown: HPE hides them while the machine is off.
+fn with_history(new: &Json, old: &Json) -> Json {
+    const CURRENT: &str = "current_version";
+    const FLASHED: &str = "last_version_flashed";
+    let mut all = new.to_map();
+    let shows_cards = all.keys().any(|name| name.starts_with("nic:"));
+    for (name, known) in old.to_map() {
+        if let Some(Value::Object(component)) = all.get_mut(&name) {
+            let changed = component.get(CURRENT).filter(|now| **now != known[CURRENT]);
+            if let Some(flashed) = changed.or(known.get(FLASHED)).cloned() {
+                component.insert(FLASHED.to_owned(), flashed);
+            }
+        } else if !shows_cards && name.starts_with("nic:") {
+            all.insert(name, known);
+        }
+    }
+    Json::from_map(&all)
+}
+
 impl Entry<'_> {
     pub(super) fn object(&mut self, command: ObjectCommand) -> Result<Reply, Refusal> {
         match command {
@@ -144,6 +163,9 @@ impl Entry<'_> {
     pub(super) fn put_findings(&mut self, node: NodeId, kind: Kind, body: &Json) {
         let old = self.state.objects().get(kind, node.0).map(Arc::clone);
         let body = match &old {
+            Some(old) if kind == Kind::Firmware && self.state.level() >= 2 => {
+                with_history(&with_first_versions(body, &old.body), &old.body)
+            }
             Some(old) if kind == Kind::Firmware => with_first_versions(body, &old.body),
             Some(_) | None => body.clone(),
         };

@@ -2,6 +2,7 @@
 
 use super::agent::AgentCall;
 use super::command::BmcCommand;
+use super::job::Receipt;
 use super::sensor::SensorSource;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
@@ -79,6 +80,12 @@ impl Call {
     #[must_use]
     pub const fn is_write(&self) -> bool {
         matches!(self, Self::Send { .. })
+    }
+
+    /// Whether it asks how far an upload is, which the conductor knows without the BMC.
+    #[must_use]
+    pub fn is_about_upload(&self) -> bool {
+        matches!(self, Self::ReadTask(task) if task.starts_with(Receipt::UPLOAD))
     }
 
     /// Whether it may leave only while the lease on the node holds.

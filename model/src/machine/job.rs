@@ -5,8 +5,13 @@ use serde::{Deserialize, Serialize};
 /// What a BMC is to do. None of it is sent twice.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Job {
-    /// Fetch the firmware at this address, and install it.
-    Flash(Box<str>),
+    /// Install firmware. For a BMC that cannot fetch it, this only begins an upload.
+    Flash {
+        /// Where the conductor serves the file.
+        address: Box<str>,
+        /// Redfish's `Targets`, if a user has named them.
+        targets: Option<Vec<Box<str>>>,
+    },
     /// Create a RAID volume.
     CreateVolume(NewVolume),
     /// Delete a RAID volume.
@@ -24,6 +29,10 @@ pub enum Job {
     ResetKeys,
     /// Delete all secure boot keys.
     ClearKeys,
+    /// Take the last bytes of the upload that has this task, and install the file.
+    FinishUpload(Box<str>),
+    /// Delete the foreign configuration on the disks of the controller with this id.
+    ClearForeign(Box<str>),
 }
 
 impl Job {
@@ -31,7 +40,9 @@ impl Job {
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {
-            Self::Flash(_) => "update firmware",
+            Self::Flash { .. } => "update firmware",
+            Self::FinishUpload(_) => "finish firmware upload",
+            Self::ClearForeign(_) => "clear foreign configuration",
             Self::CreateVolume(_) => "create volume",
             Self::DeleteVolume { .. } => "delete volume",
             Self::RestartBmc => "restart BMC",
@@ -49,6 +60,11 @@ pub struct Receipt {
     pub task: Option<Box<str>>,
     /// The job begins when the machine starts the next time.
     pub at_restart: bool,
+}
+
+impl Receipt {
+    /// How the task of an upload begins. Only the conductor that uploads knows it.
+    pub const UPLOAD: &str = "upload:";
 }
 
 /// How a job goes.
@@ -75,6 +91,10 @@ pub enum TaskState {
     Failed,
     /// The BMC does not know it any more. Many forget their tasks when they restart.
     Gone,
+    /// It has ended before the BMC had the file, so nothing was written.
+    NotReceived,
+    /// Its upload waits for [`Job::FinishUpload`].
+    Uploaded,
 }
 
 /// Firmware as a step names it.
@@ -125,6 +145,17 @@ pub struct Drive {
     pub protocol: Box<str>,
     /// Why it must not become part of a volume, such as "is a hot spare".
     pub unfit: Option<Box<str>>,
+}
+
+impl Drive {
+    /// Why a disk is unfit that has a volume of another controller.
+    pub const FOREIGN: &str = "has a foreign configuration";
+
+    /// Whether it is such a disk.
+    #[must_use]
+    pub fn is_foreign(&self) -> bool {
+        self.unfit.as_deref() == Some(Self::FOREIGN)
+    }
 }
 
 /// A logical disk.

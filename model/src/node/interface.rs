@@ -33,6 +33,8 @@ pub struct Context<'a> {
     pub other_holds: bool,
     /// Whether nodes without a power supply of their own have this one as their parent.
     pub has_children: bool,
+    /// Whether its parent or one of its children has a firmware update.
+    pub relative_flashes: bool,
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
     /// How long machines like this one usually take until their deploy agent calls, if that is known.
@@ -49,12 +51,13 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Whether the machine is read and nothing follows from what it says: its firmware is being written, or its parent is
+    /// Whether the machine is read and nothing follows from what it says: firmware is written to it or to a relative, or its parent is
     /// off or in maintenance, and then a child without power, or without an answer, is as it should be.
     pub(super) fn is_only_observed(&self, node: &NodeRecord) -> bool {
         /// `driver_internal_info` key that says a firmware update runs.
         const FIRMWARE_UPDATE: &str = "\"redfish_fw_updates\"";
         node.driver_internal_info.as_str().contains(FIRMWARE_UPDATE)
+            || self.relative_flashes
             || !planted("sync-parents") && self.parent.is_some_and(|parent| !parent.gives_power())
     }
 

@@ -2,6 +2,7 @@
 
 import { serialConsole } from './console.js';
 import { ask, confirm, drawer, el, section, since, span, table, tag, trouble } from './draw.js';
+import { firmwareAndRaid } from './firmware.js';
 import { healthTag, sensors } from './sensors.js';
 
 const VERBS = {
@@ -59,6 +60,7 @@ export const machine = ({ root, rest: name }) => {
   const drawHardware = drawer();
   const readings = sensors();
   const serial = serialConsole(path);
+  const parts = firmwareAndRaid();
   let other = '';
 
   const act = (text, method, where, body, needsReason) => el('button', {
@@ -88,6 +90,7 @@ export const machine = ({ root, rest: name }) => {
 
   root.replaceChildren(
     el('section', {}, title, facts, buttons),
+    ...parts.roots,
     serial.root,
     section('What was done and seen', null, timeline),
     readings.root,
@@ -101,8 +104,9 @@ export const machine = ({ root, rest: name }) => {
       // The Bare Metal API may want a token that this page does not have.
       let refused = null;
       const orNot = (asked) => asked.catch((error) => { refused = error.message; return null; });
-      const [known, measured, record, events, ports] = await Promise.all([ask(`/admin${path}`), ask(`/admin${path}/sensors`),
-        orNot(ask(path)), orNot(ask(`${path}/history?detail=true`)), orNot(ask(`${path}/ports`))]);
+      const [known, measured, record, events, ports, versions] = await Promise.all([ask(`/admin${path}`), ask(`/admin${path}/sensors`),
+        orNot(ask(path)), orNot(ask(`${path}/history?detail=true`)), orNot(ask(`${path}/ports`)), ask(`${path}/firmware`).catch(() => null)]);
+      parts.show(record, known.live, versions?.firmware);
       readings.show(measured);
       serial.show(record);
       const node = record ?? known;

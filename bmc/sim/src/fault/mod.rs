@@ -179,6 +179,8 @@ pub enum Fault {
     OneRequest,
     /// Its serial number was never written: bytes that are no text.
     NoSerial,
+    /// The disks of the RAID controller have a foreign configuration, shown and cleared as on a Dell.
+    ForeignDisks,
     /// A part of the machine has failed, and the sensors say so.
     Broken {
         /// Which.
@@ -219,6 +221,7 @@ pub enum FaultKind {
     SlowMedia,
     OneRequest,
     NoSerial,
+    ForeignDisks,
     Broken,
 }
 
@@ -280,6 +283,7 @@ impl Fault {
             Self::SlowMedia { .. } => FaultKind::SlowMedia,
             Self::OneRequest => FaultKind::OneRequest,
             Self::NoSerial => FaultKind::NoSerial,
+            Self::ForeignDisks => FaultKind::ForeignDisks,
             Self::Broken { .. } => FaultKind::Broken,
         }
     }
@@ -335,6 +339,7 @@ impl Fault {
             | Self::Busy { .. }
             | Self::ChangedCertificate
             | Self::OldTls
+            | Self::ForeignDisks
             | Self::OneRequest
             | Self::Broken { .. }
             | Self::NoSerial => Ok(()),

@@ -1,10 +1,11 @@
 //! What a simulated BMC does as a task: firmware updates and changes of RAID volumes.
 //!
-//! The file of an update is not fetched. Its name tells what it is: `bios-2.0.bin` or `bmc-2.0.bin`; any other fails. So does a task
-//! whose machine loses power while it runs. Dell's tasks for BIOS and volumes begin at the next start. A new BIOS shows after a
+//! The name of a file tells what it is: `bios-2.0.bin`, `bmc-2.0.bin` or `nic-2.0.bin`; any other fails. So does a task whose machine
+//! loses power while it runs. Dell's tasks for BIOS, cards and volumes begin at the next start. New firmware of these shows after a
 //! start, and a new BMC has forgotten its task.
 
 use super::ROOT;
+use super::firmware;
 use super::message::{Answer, Request};
 use super::parts::collection;
 use super::raid::{Change, Raid};
@@ -15,19 +16,39 @@ use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How long a task runs: long enough to kill a conductor meanwhile.
+/// How long a task runs unless its file says `takes_ms=`: long enough to kill a conductor meanwhile.
 const TAKES: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
 enum Work {
     Bios(String),
     Bmc(String),
+    Nic(String),
     Volume(Change),
     Invalid,
 }
 
-#[derive(Clone, Copy, Debug)]
+impl Work {
+    fn of_file(address: &str) -> Self {
+        // The version goes into JSON that is written by hand.
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
+        let name = address
+            .rsplit('/')
+            .next()
+            .filter(|name| name.chars().all(is_plain));
+        match name.and_then(|name| name.strip_suffix(".bin")?.split_once('-')) {
+            Some(("bios", version)) => Self::Bios(version.to_owned()),
+            Some(("bmc", version)) => Self::Bmc(version.to_owned()),
+            Some(("nic", version)) => Self::Nic(version.to_owned()),
+            _ => Self::Invalid,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
 enum State {
+    Fetching,
+    NotFetched(String),
     Scheduled,
     Running { until: Mono, was_on: bool },
     Completed,
@@ -40,23 +61,52 @@ struct Task {
     state: State,
     /// How often the machine had started when the task got its state.
     starts: u32,
+    takes: Duration,
     payload: String,
 }
 
 /// The last task, and what tasks have changed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Jobs {
+pub(crate) struct Jobs {
     task: Option<Box<Task>>,
     count: u32,
     pub(super) bios: Option<String>,
     pub(super) bmc: Option<String>,
+    nic: Option<String>,
     raid: Raid,
+    /// The address that whoever has the sockets is to fetch.
+    pub(crate) download: Option<String>,
 }
 
-fn running(core: &mut Core, now: Mono) -> State {
-    State::Running {
-        until: now + TAKES,
-        was_on: core.machine.is_on(now),
+impl Task {
+    fn run(&mut self, core: &mut Core, now: Mono) {
+        self.state = State::Running {
+            until: now + self.takes,
+            was_on: core.machine.is_on(now),
+        };
+    }
+
+    /// It has all that it needs.
+    fn begin(&mut self, core: &mut Core, now: Mono, file: &[u8]) {
+        self.takes = firmware::duration(file, "takes_ms=").unwrap_or(TAKES);
+        self.run(core, now);
+        self.starts = core.machine.starts();
+        let is_at_once = matches!(
+            self.work,
+            Work::Bmc(_) | Work::Invalid | Work::Volume(Change::ClearForeign)
+        );
+        if Raid::needs_restart(core) && !is_at_once {
+            self.state = State::Scheduled;
+        }
+    }
+
+    fn percent(&self, now: Mono) -> u128 {
+        match self.state {
+            State::Running { until, .. } => 100_u128
+                .saturating_sub(until.since(now).as_millis() * 100 / self.takes.as_millis().max(1)),
+            State::Completed => 100,
+            _ => 0,
+        }
     }
 }
 
@@ -68,8 +118,8 @@ impl Jobs {
         };
         let is_on = core.machine.is_on(now);
         let has_started = std::mem::replace(&mut task.starts, core.machine.starts()) != task.starts;
-        match (task.state, &task.work) {
-            (State::Scheduled, _) if has_started => task.state = running(core, now),
+        match (task.state.clone(), &task.work) {
+            (State::Scheduled, _) if has_started => task.run(core, now),
             (State::Running { was_on, .. }, _) if has_started || was_on && !is_on => {
                 task.state = State::Failed("The power was cut.")
             }
@@ -77,45 +127,76 @@ impl Jobs {
                 task.state = State::Completed;
                 match work {
                     Work::Invalid => task.state = State::Failed("The image is not valid."),
-                    Work::Volume(change) => self.raid.apply(change, self.count),
+                    Work::Volume(change) => self.raid.apply(core, change, self.count),
                     Work::Bios(version) if Raid::needs_restart(core) => {
                         self.bios = Some(version.clone())
                     }
-                    Work::Bios(_) => {}
+                    Work::Nic(version) if Raid::needs_restart(core) => {
+                        self.nic = Some(version.clone())
+                    }
+                    Work::Bios(_) | Work::Nic(_) => {}
                     Work::Bmc(version) => (self.bmc, self.task) = (Some(version.clone()), None),
                 }
             }
             (State::Completed, Work::Bios(version)) if has_started => {
                 self.bios = Some(version.clone())
             }
+            (State::Completed, Work::Nic(version)) if has_started => {
+                self.nic = Some(version.clone())
+            }
             _ => {}
         }
     }
 
-    fn start(&mut self, core: &mut Core, now: Mono, request: &Request<'_>, work: Work) -> Answer {
-        if self
-            .task
-            .as_ref()
-            .is_some_and(|task| matches!(task.state, State::Scheduled | State::Running { .. }))
-        {
+    /// The download has ended, with the file or without it.
+    pub(crate) fn fetched(
+        &mut self,
+        core: &mut Core,
+        now: Mono,
+        address: &str,
+        file: Option<&[u8]>,
+    ) {
+        match (&mut self.task, file) {
+            (Some(task), Some(file)) => task.begin(core, now, file),
+            (Some(task), None) => {
+                task.state = State::NotFetched(format!("There is no connection to '{address}'."))
+            }
+            (None, _) => {}
+        }
+    }
+
+    fn start(
+        &mut self,
+        core: &mut Core,
+        now: Mono,
+        request: &Request<'_>,
+        work: Work,
+        download: Option<&str>,
+    ) -> Answer {
+        if self.task.as_ref().is_some_and(|task| {
+            matches!(
+                task.state,
+                State::Fetching | State::Scheduled | State::Running { .. }
+            )
+        }) {
             return Answer::complain(
                 400,
                 "Base.1.8.GeneralError",
                 "Another task is not finished.",
             );
         }
-        let waits = Raid::needs_restart(core) && matches!(work, Work::Bios(_) | Work::Volume(_));
         self.count += 1;
-        self.task = Some(Box::new(Task {
+        let task = self.task.insert(Box::new(Task {
             work,
-            state: if waits {
-                State::Scheduled
-            } else {
-                running(core, now)
-            },
+            state: State::Fetching,
             starts: core.machine.starts(),
+            takes: TAKES,
             payload: String::from_utf8_lossy(request.body).into_owned(),
         }));
+        match download {
+            Some(address) => self.download = Some(address.to_owned()),
+            None => task.begin(core, now, request.body),
+        }
         let location = Some(format!(
             "{}{ROOT}/TaskService/Tasks/{}",
             request.prefix, self.count
@@ -136,34 +217,47 @@ impl Jobs {
     ) -> Option<Answer> {
         if let Some(below) = Raid::below(core, rest) {
             return Some(match self.raid.change(core, request, below) {
-                Some(change) => self.start(core, now, request, Work::Volume(change)),
+                Some(change) => self.start(core, now, request, Work::Volume(change), None),
                 None => self.raid.answer(core, request, below),
             });
         }
         let here = || format!("{}{ROOT}{rest}", request.prefix);
+        if let Some(body) = firmware::adapter(core, rest, here, self.nic.as_deref()) {
+            return Some(only_get(request, || body));
+        }
+        let (fetches, is_post) = (
+            core.personality.file != "openbmc",
+            request.method == Method::POST,
+        );
         let body = match rest {
-            "/UpdateService" => json!({
-                "@odata.id": here(), "@odata.type": "#UpdateService.v1_8_0.UpdateService", "Id": "UpdateService", "Name": "Update Service",
-                "Actions": {"#UpdateService.SimpleUpdate": {"target": here() + "/Actions/UpdateService.SimpleUpdate"}},
-            }),
-            "/UpdateService/Actions/UpdateService.SimpleUpdate"
-                if request.method == Method::POST =>
-            {
-                let body: Value = serde_json::from_slice(request.body).unwrap_or_default();
-                let name = body["ImageURI"]
-                    .as_str()
-                    .and_then(|image| image.rsplit('/').next());
-                // The version goes into JSON that is written by hand.
-                let name = name.filter(|name| {
-                    name.chars()
-                        .all(|c| c.is_ascii_alphanumeric() || ".-".contains(c))
+            "/UpdateService" => {
+                let mut service = json!({
+                    "@odata.id": here(), "@odata.type": "#UpdateService.v1_8_0.UpdateService", "Id": "UpdateService", "Name": "Update Service",
                 });
-                let work = match name.and_then(|name| name.strip_suffix(".bin")?.split_once('-')) {
-                    Some(("bios", version)) => Work::Bios(version.to_owned()),
-                    Some(("bmc", version)) => Work::Bmc(version.to_owned()),
-                    _ => Work::Invalid,
-                };
-                return Some(self.start(core, now, request, work));
+                if fetches {
+                    service["Actions"] = json!({"#UpdateService.SimpleUpdate": {"target": here() + "/Actions/UpdateService.SimpleUpdate"}});
+                } else {
+                    service["MultipartHttpPushUri"] = (here() + "/update").into();
+                    service["MaxImageSizeBytes"] = (400 << 20).into();
+                }
+                service
+            }
+            "/UpdateService/update" if is_post && !fetches => {
+                return Some(
+                    match firmware::uploaded(&String::from_utf8_lossy(request.body)) {
+                        Some(name) => self.start(core, now, request, Work::of_file(name), None),
+                        None => Answer::complain(
+                            400,
+                            "Base.1.8.GeneralError",
+                            "The form or its Targets are not valid.",
+                        ),
+                    },
+                );
+            }
+            "/UpdateService/Actions/UpdateService.SimpleUpdate" if is_post && fetches => {
+                let body: Value = serde_json::from_slice(request.body).unwrap_or_default();
+                let address = body["ImageURI"].as_str().unwrap_or_default();
+                return Some(self.start(core, now, request, Work::of_file(address), Some(address)));
             }
             "/TaskService" => json!({
                 "@odata.id": here(), "@odata.type": "#TaskService.v1_1_0.TaskService", "Id": "TaskService", "Name": "Task Service",
@@ -178,7 +272,22 @@ impl Jobs {
                     .task
                     .as_ref()
                     .filter(|_| id.parse() == Ok(self.count))?;
-                let (state, message, text) = match task.state {
+                let (state, message, text) = match &task.state {
+                    State::Fetching => (
+                        "Running",
+                        "TaskEvent.1.0.TaskStarted",
+                        "The file is being fetched.",
+                    ),
+                    State::NotFetched(_) if core.personality.file == "idrac" => (
+                        "Exception",
+                        "IDRAC.2.8.RED006",
+                        "Unable to download Update Package.",
+                    ),
+                    State::NotFetched(why) => (
+                        "Exception",
+                        "Base.1.8.CouldNotEstablishConnection",
+                        why.as_str(),
+                    ),
                     State::Scheduled => ("Starting", "IDRAC.2.8.JCP001", "The task is scheduled."),
                     State::Running { .. } => (
                         "Running",
@@ -190,10 +299,11 @@ impl Jobs {
                         "TaskEvent.1.0.TaskCompletedOK",
                         "The task has completed.",
                     ),
-                    State::Failed(why) => ("Exception", "TaskEvent.1.0.TaskAborted", why),
+                    State::Failed(why) => ("Exception", "TaskEvent.1.0.TaskAborted", *why),
                 };
                 json!({
                     "@odata.id": here(), "@odata.type": "#Task.v1_4_3.Task", "Id": id, "Name": "Task", "TaskState": state,
+                    "PercentComplete": task.percent(now),
                     "Messages": [{"MessageId": message, "Message": text}], "Payload": {"JsonBody": task.payload},
                 })
             }

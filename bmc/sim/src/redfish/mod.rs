@@ -8,6 +8,7 @@ mod attributes;
 mod bios;
 pub mod boot;
 pub mod extras;
+pub(crate) mod firmware;
 pub mod habits;
 mod jobs;
 pub mod media;
@@ -65,7 +66,7 @@ pub struct RedfishFace {
     pub secure_boot: bool,
     boot_version: u32,
     bios: Bios,
-    jobs: jobs::Jobs,
+    pub(crate) jobs: jobs::Jobs,
     /// The secure boot keys were deleted.
     has_no_keys: bool,
     /// Subscriptions.

@@ -5,6 +5,7 @@ use super::message::{Answer, Request};
 use super::parts::collection;
 use super::resource::only_get;
 use crate::core::Core;
+use crate::fault::FaultKind;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ const DRIVE_BYTES: u64 = 960 << 30;
 pub(super) enum Change {
     Create(Value),
     Delete(u32),
+    ClearForeign,
 }
 
 /// The volumes by their ids. A disk is in one of them at most.
@@ -52,11 +54,14 @@ impl Raid {
             .filter(|_| core.personality.has_raid())
     }
 
-    pub(super) fn apply(&mut self, change: &Change, id: u32) {
+    pub(super) fn apply(&mut self, core: &mut Core, change: &Change, id: u32) {
         match change {
-            Change::Create(volume) => self.0.insert(id, volume.clone()),
-            Change::Delete(id) => self.0.remove(id),
-        };
+            Change::Create(volume) => drop(self.0.insert(id, volume.clone())),
+            Change::Delete(id) => drop(self.0.remove(id)),
+            Change::ClearForeign => {
+                core.faults.clear(FaultKind::ForeignDisks);
+            }
+        }
     }
 
     fn volume(&self, below: &str) -> Option<(&u32, &Value)> {
@@ -70,6 +75,9 @@ impl Raid {
             return Some(Change::Delete(*self.volume(below)?.0));
         }
         let body: Value = serde_json::from_slice(request.body).ok()?;
+        if below == "/Service/ClearForeignConfig" && body["TargetFQDD"] == "2" {
+            return Some(Change::ClearForeign);
+        }
         let wanted = body["Links"]["Drives"].as_array()?;
         let mut free = drives(&base(core, request));
         for used in self
@@ -113,6 +121,9 @@ impl Raid {
                     "SupportedRAIDTypes": ["None", "RAID0", "RAID1", "RAID5"],
                 }],
             }),
+            ("/Service", ..) => json!({
+                "Actions": {"#DellRaidService.ClearForeignConfig": {"target": format!("{here}/ClearForeignConfig")}},
+            }),
             ("/Volumes", ..) if request.method == Method::POST => {
                 return Answer::complain(
                     400,
@@ -141,6 +152,9 @@ impl Raid {
             }
             _ => return Answer::not_found(request.path),
         };
+        if drive.is_some() && core.faults.has(FaultKind::ForeignDisks) {
+            body["Oem"] = json!({"Dell": {"DellPhysicalDisk": {"RaidStatus": "Foreign"}}});
+        }
         body["@odata.id"] = here.into();
         only_get(request, || body)
     }

@@ -98,6 +98,7 @@ pub(super) fn chassis(core: &Core, prefix: &str, power: PowerReading, lit: bool)
         "Id": p.chassis, "Name": "Chassis", "ChassisType": "RackMount",
         "Manufacturer": p.vendor, "Model": p.model, "PowerState": power_state(power),
         "LocationIndicatorActive": lit,
+        "NetworkAdapters": {"@odata.id": format!("{prefix}{ROOT}/Chassis/{}/NetworkAdapters", p.chassis)},
         "Thermal": {"@odata.id": format!("{prefix}{ROOT}/Chassis/{}/Thermal", p.chassis)},
         "Power": {"@odata.id": format!("{prefix}{ROOT}/Chassis/{}/Power", p.chassis)},
         "Status": {"State": "Enabled", "Health": "OK"},

@@ -308,9 +308,17 @@ fn write_system(
         p.system
     )?;
     write_list(out, p.resets);
+    out.push_str(r#"]}},"Links":{"#);
+    if core.faults.has(FaultKind::ForeignDisks) {
+        write!(
+            out,
+            r#""Oem":{{"Dell":{{"DellRaidService":{{"@odata.id":"{prefix}{ROOT}/Systems/{}/Storage/2/Service"}}}}}},"#,
+            p.system
+        )?;
+    }
     write!(
         out,
-        r#"]}}}},"Links":{{"Chassis":[{{"@odata.id":"{prefix}{ROOT}/Chassis/{}"}}],"{}":[{{"@odata.id":"{prefix}{ROOT}/Managers/{}"}}]}}}}"#,
+        r#""Chassis":[{{"@odata.id":"{prefix}{ROOT}/Chassis/{}"}}],"{}":[{{"@odata.id":"{prefix}{ROOT}/Managers/{}"}}]}}}}"#,
         p.chassis, p.habits.managers, p.manager
     )
 }

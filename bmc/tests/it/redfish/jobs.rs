@@ -35,7 +35,8 @@ fn link(path: &str) -> Value {
 
 #[tokio::test]
 async fn a_task_is_done_only_if_the_bmc_says_so() {
-    use TaskState::{Done, Failed, Gone, Running, Waiting};
+    use TaskState::{Done, Failed, Gone, NotReceived, Running, Waiting};
+    let failed = |id: &str| json!({"TaskState": "Exception", "Messages": [{"MessageId": id}, {}]});
     let quoted = json!([{"Message": "Cannot get 'http://conductor/node/secret/firmware/a.bin'."}]);
     for (path, status, body, state) in [
         (
@@ -67,6 +68,24 @@ async fn a_task_is_done_only_if_the_bmc_says_so() {
             200,
             json!({"JobState": "Scheduled"}),
             Some(Waiting),
+        ),
+        (
+            "/Tasks/1",
+            200,
+            failed("IDRAC.2.8.RED006"),
+            Some(NotReceived),
+        ),
+        (
+            "/Tasks/1",
+            200,
+            failed("Update.1.0.TransferFailed"),
+            Some(Failed),
+        ),
+        (
+            "/Tasks/1",
+            200,
+            failed("Base.1.8.CouldNotEstablishConnection"),
+            Some(Failed),
         ),
         ("/Tasks/1", 200, json!({}), None),
         ("/Tasks/1", 404, json!({}), Some(Gone)),

@@ -15,6 +15,7 @@ mod sensors;
 mod server;
 mod sushy;
 mod tls;
+mod upload;
 mod walking;
 mod world;
 

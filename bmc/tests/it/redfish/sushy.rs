@@ -275,7 +275,10 @@ async fn the_emulator_understands_an_update_and_shows_its_task_and_drives() {
         client(),
         emulator.target(json!({"redfish_system_id": system})),
     );
-    let flash = Job::Flash(format!("{}/bios.bin", emulator.origin).into());
+    let flash = Job::Flash {
+        address: format!("{}/bios.bin", emulator.origin).into(),
+        targets: None,
+    };
     let told = client.call_once(&target, super::jobs::start(flash)).await;
     let Ok(Answer::Receipt(receipt)) = told else {
         panic!("{told:?}")

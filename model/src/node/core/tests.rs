@@ -7,6 +7,7 @@ mod connect;
 mod credentials;
 mod deployment;
 mod fencing;
+mod flash_guard;
 mod handover;
 mod health;
 mod inspection;
@@ -160,6 +161,7 @@ impl World {
             is_owner: true,
             other_holds: false,
             has_children: false,
+            relative_flashes: false,
             parent: None,
             usual_boot: None,
             written: &[],
@@ -250,6 +252,10 @@ impl World {
             is_owner: self.is_owner,
             other_holds: self.other_holds,
             has_children: self.has_children,
+            relative_flashes: crate::node::flash_guard::relative_flashes(
+                &self.state,
+                self.record(),
+            ),
             parent: crate::node::relatives::Parent::of(&self.state, self.record()),
             usual_boot: self.usual_boot,
             written: Vec::leak(self.written()),

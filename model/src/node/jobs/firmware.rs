@@ -24,6 +24,7 @@ pub(in crate::node) struct Update {
     pub(in crate::node) component: Option<Box<str>>,
     /// Seconds to let pass after its task.
     pub(in crate::node) wait: Option<u64>,
+    pub(in crate::node) targets: Option<Vec<Box<str>>>,
 }
 
 /// The files of a step. The error follows the name of the step.
@@ -39,7 +40,7 @@ pub(in crate::node) fn wanted(step: &Value) -> Result<Vec<Update>, String> {
     let list = list.filter(|list| (1..=FILES_MAX).contains(&list.len()));
     let read = |item: &Value| {
         let given = item.as_object().filter(|_| item[needed].is_string());
-        let known = ["url", "component", "checksum", "wait", "source"];
+        let known = ["url", "component", "checksum", "wait", "source", "targets"];
         if let Some(other) = given
             .ok_or_else(shape)?
             .keys()
@@ -82,6 +83,13 @@ impl Update {
             .is_some_and(|wait| !(1..=WAIT_S_MAX).contains(&wait))
         {
             Err(format!("may wait between 1 and {WAIT_S_MAX} seconds."))
+        } else if self
+            .targets
+            .iter()
+            .flatten()
+            .any(|path| !path.starts_with('/'))
+        {
+            Err("needs Redfish paths in targets.".to_owned())
         } else {
             Ok(())
         }

@@ -1,6 +1,7 @@
 //! Steps that consist of jobs of the BMC: what their arguments ask for, and how far they are. `work::jobs` carries them out.
 
 pub(super) mod firmware;
+pub(super) mod foreign;
 pub(super) mod layout;
 pub(super) mod volumes;
 
@@ -21,6 +22,8 @@ pub enum JobStep {
     Firmware,
     /// One for each volume that is deleted or created.
     Raid,
+    /// One for each RAID controller with foreign disks.
+    Foreign,
     /// These.
     Fixed(&'static [Job]),
 }
@@ -31,6 +34,7 @@ impl JobStep {
         match self {
             Self::Fixed(_) => return Ok(()),
             Self::Firmware => drop(firmware::wanted(step)?),
+            Self::Foreign => drop(foreign::wanted(step)?),
             Self::Raid => drop(layout::wanted(node, step)?),
         }
         if node.disable_power_off {
@@ -83,6 +87,8 @@ pub(super) struct Current {
     /// The BMC has said that it succeeded.
     pub(super) is_confirmed: bool,
     pub(super) was_restarted: bool,
+    /// The task of its upload, once only the last bytes are left to send.
+    pub(super) upload: Option<Box<str>>,
 }
 
 /// How far a step is.
@@ -90,6 +96,8 @@ pub(super) struct Current {
 pub(super) struct Jobs {
     pub(super) left: VecDeque<Planned>,
     pub(super) current: Current,
+    /// How often the file of the first job has not reached the BMC.
+    pub(super) failed_transfers: u8,
     /// The paths of the volumes before the first job.
     pub(super) volumes: Vec<Box<str>>,
 }

@@ -48,6 +48,18 @@ pub(in crate::node) fn shows<'a>(
             })
             .map(|volume| new.is_root.then_some(volume))
             .ok_or_else(|| format!("the new {} volume is not there", new.raid_type)),
+        Job::ClearForeign(id) => {
+            let found = now
+                .iter()
+                .find(|one| one.id == *id && !one.drives.is_empty());
+            let drives = &found
+                .ok_or("the BMC does not show the RAID controller")?
+                .drives;
+            match drives.iter().find(|drive| drive.is_foreign()) {
+                Some(drive) => Err(format!("disk {} is still foreign", drive.id)),
+                None => Ok(None),
+            }
+        }
         _ => Ok(None),
     }
 }

@@ -135,6 +135,12 @@ pub(super) const ALL: &[Known] = &[
         JobStep::Raid,
     ),
     job("raid", "delete_configuration", MANUAL, JobStep::Raid),
+    job(
+        "raid",
+        "clear_foreign_configuration",
+        NOT_DEPLOY,
+        JobStep::Foreign,
+    ),
     fixed(
         "reset_secure_boot_keys_to_default",
         NOT_SERVICE,

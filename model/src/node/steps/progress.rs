@@ -111,7 +111,7 @@ impl Progress {
     }
 
     /// The steps that have begun, and those that have not.
-    pub(super) fn split(&self) -> (&[Value], &[Value]) {
+    pub(crate) fn split(&self) -> (&[Value], &[Value]) {
         let steps = self.steps();
         let begun = self.index().map_or(0, |index| index + 1);
         steps.split_at(begun.min(steps.len()))

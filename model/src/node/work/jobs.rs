@@ -2,15 +2,18 @@
 //! in the record before it begins (ADR 33).
 //!
 //! - A job that the lock has announced is not sent again. If its answer is lost, only its result can end it.
+//! - An update begins anew only if it is certain that the BMC never had its file.
 //! - The machine is switched off at most once for a job, and only when the BMC says that the job is done or waits for that.
 //! - The node stays locked in a working state, where power sync, abort and undeploy cannot reach it.
 
 use super::{Next, NodeView, Step, plan};
 use crate::command::NodeChange;
-use crate::machine::{AgentCall, Answer, BmcCommand, Call, Controller, Flow, Job, Task, TaskState};
+use crate::machine::{
+    AgentCall, Answer, BmcCommand, Call, Controller, Findings, Flow, Job, Task, TaskState, Volume,
+};
 use crate::node::bios;
 use crate::node::jobs::firmware::{self, Update};
-use crate::node::jobs::{self, Current, JobStep, Jobs, Planned, Stage, layout, volumes};
+use crate::node::jobs::{self, Current, JobStep, Jobs, Planned, Stage, foreign, layout, volumes};
 use crate::node::power::{PowerCause, PowerRequest, PowerState};
 use crate::node::steps::{self, Kind, Progress};
 use serde_json::{Value, json};
@@ -28,6 +31,8 @@ const BLIND_WAIT: Duration = Duration::from_secs(300);
 const BMC_STOPS: Duration = Duration::from_secs(60);
 /// How long a busy BMC is told to switch off for a task. One that was waiting longer ago may be writing by now.
 const TASK_AGE_MAX: Duration = Duration::from_secs(15);
+/// Attempts to bring one file to a BMC. A rolling restart of three conductors can break three of them.
+const TRANSFERS_MAX: u8 = 4;
 
 const fn poll(call: Call, limit: Duration) -> Step {
     Step::Ask {
@@ -89,7 +94,7 @@ impl<'a> Run<'a> {
                 Next::Do(firmware::wanted(&self.step)?.iter().map(fetch).collect())
             }
             // Controllers have no power while the machine is off.
-            JobStep::Raid => {
+            JobStep::Raid | JobStep::Foreign => {
                 let mut all = self.power(PowerRequest::On)?;
                 all.push(poll(Call::ReadStorage, READY_LIMIT));
                 Next::Do(all)
@@ -156,6 +161,9 @@ impl<'a> Run<'a> {
     }
 
     fn job(&self, planned: &Planned) -> Result<Job, String> {
+        if let Some(upload) = &self.jobs.current.upload {
+            return Ok(Job::FinishUpload(upload.clone()));
+        }
         Ok(match planned {
             Planned::Job(job) => job.clone(),
             Planned::Update(update) => {
@@ -164,7 +172,10 @@ impl<'a> Run<'a> {
                     self.view.node.id,
                     &self.jobs.current.token,
                 );
-                Job::Flash(format!("{url}/{node}/{token}/firmware/{}", update.name()).into())
+                Job::Flash {
+                    address: format!("{url}/{node}/{token}/firmware/{}", update.name()).into(),
+                    targets: update.targets.clone(),
+                }
             }
         })
     }
@@ -204,7 +215,9 @@ impl<'a> Run<'a> {
                     poll(Call::ReadFirmware, limit),
                 ]
             }
-            Planned::Job(Job::CreateVolume(_) | Job::DeleteVolume { .. }) => {
+            Planned::Job(
+                Job::CreateVolume(_) | Job::DeleteVolume { .. } | Job::ClearForeign(_),
+            ) => {
                 vec![poll(Call::ReadStorage, RESULT_LIMIT)]
             }
             Planned::Job(job) => match &current.receipt {
@@ -242,7 +255,13 @@ impl<'a> Run<'a> {
             }
             (Some(_), Answer::Firmware(found)) if current.stage == Stage::Look => {
                 current.before = firmware::versions(found);
-                self.enter(Stage::Send)
+                current.stage = Stage::Send;
+                // A component that is not recorded yet gets its initial version.
+                let versions = Findings {
+                    firmware: found.firmware.clone(),
+                    ..Findings::default()
+                };
+                self.note(bios::findings(node, versions).collect())
             }
             (Some(_), Answer::Task(task)) => self.watched(task)?,
             (Some(Planned::Update(update)), Answer::Firmware(found)) => {
@@ -257,19 +276,41 @@ impl<'a> Run<'a> {
             (Some(Planned::Job(job)), Answer::Storage(found)) => {
                 let root =
                     volumes::shows(job, &self.jobs.volumes, found).map_err(|why| why + doubt)?;
-                self.jobs.volumes = volumes::paths(found);
-                self.finished(volumes::record(node, found, root))
+                let changes = self.saw_volumes(found, root);
+                self.finished(changes)
             }
             _ => Next::GoOn,
         })
     }
 
     fn plan_volumes(mut self, found: &[Controller]) -> Result<Next, String> {
-        let jobs = layout::wanted(self.view.node, &self.step)?.jobs(found)?;
-        self.jobs.volumes = volumes::paths(found);
+        let jobs = match self.kind {
+            JobStep::Foreign => foreign::jobs(&self.step, found)?,
+            _ => layout::wanted(self.view.node, &self.step)?.jobs(found)?,
+        };
         let mut changes = self.switched(PowerState::On);
-        changes.extend(volumes::record(self.view.node, found, None));
+        changes.extend(self.saw_volumes(found, None));
         Ok(self.planned(jobs.into_iter().map(Planned::Job), changes))
+    }
+
+    fn saw_volumes(&mut self, found: &[Controller], root: Option<&Volume>) -> Vec<NodeChange> {
+        self.jobs.volumes = volumes::paths(found);
+        match self.kind {
+            // Volumes in `raid_config` would change what `delete_configuration` deletes.
+            JobStep::Foreign => Vec::new(),
+            _ => volumes::record(self.view.node, found, root),
+        }
+    }
+
+    /// The update begins anew, as another job with the address of this conductor.
+    fn transfer_again(mut self, why: &str) -> Next {
+        self.jobs.failed_transfers += 1;
+        if self.jobs.failed_transfers < TRANSFERS_MAX {
+            return self.next_job(Vec::new());
+        }
+        Next::Fail(format!(
+            "the file did not reach the BMC in {TRANSFERS_MAX} attempts, and nothing of it was installed: {why}"
+        ))
     }
 
     fn watched(mut self, task: &Task) -> Result<Next, String> {
@@ -279,6 +320,7 @@ impl<'a> Run<'a> {
         };
         let activates =
             !self.jobs.current.was_restarted && update.is_some_and(|update| !update.is_for_bmc());
+        let is_fetching = update.is_some() && !self.jobs.current.was_restarted;
         let wait = match task.state {
             TaskState::Waiting if self.awaits_restart() || activates && task.wants_restart => None,
             TaskState::Done if self.awaits_restart() || activates => {
@@ -290,9 +332,21 @@ impl<'a> Run<'a> {
                     task.words
                 ));
             }
-            TaskState::Failed => {
+            TaskState::Uploaded => {
+                let current = &mut self.jobs.current;
+                current.upload = current.receipt.take().and_then(|receipt| receipt.task);
+                current.id = self.view.node.revision.0;
+                return Ok(self.enter(Stage::Send));
+            }
+            TaskState::NotReceived if is_fetching => return Ok(self.transfer_again(&task.words)),
+            TaskState::Failed | TaskState::NotReceived => {
+                let hint = if is_fetching && self.view.taken_over {
+                    " after the conductor that served its file was replaced, which may have broken the download"
+                } else {
+                    ""
+                };
                 return Ok(Next::Fail(format!(
-                    "the task of the BMC failed: {}",
+                    "the task of the BMC failed{hint}: {}",
                     task.words
                 )));
             }
@@ -358,6 +412,7 @@ impl<'a> Run<'a> {
 
     fn finished(mut self, changes: Vec<NodeChange>) -> Next {
         self.jobs.left.pop_front();
+        self.jobs.failed_transfers = 0;
         self.next_job(changes)
     }
 

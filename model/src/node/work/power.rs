@@ -315,6 +315,7 @@ mod tests {
                 is_owner: true,
                 other_holds: false,
                 has_children: false,
+                relative_flashes: false,
                 parent: None,
                 usual_boot: None,
                 written: &[],

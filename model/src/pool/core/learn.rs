@@ -32,6 +32,7 @@ impl<T> SyncPool<T> {
         match outcome {
             Outcome::NotMade => {}
             Outcome::Lost => self.counters.lost += 1,
+            Outcome::Answered if job.call.is_about_upload() => self.counters.answered += 1,
             // A BMC may be slow or fail at its sensors, and tell the power state as ever.
             Outcome::Failed(_) if job.priority == Priority::Sensors => self.counters.failed += 1,
             Outcome::Answered if job.priority == Priority::Sensors => {

@@ -3,6 +3,7 @@
 
 use super::super::Shared;
 use super::response::{BrokenOff, Payload, X_AUTH_TOKEN, nobody, response};
+use super::transfer;
 use crate::bmc::{Reaction, TCP_RETRANSMIT};
 use crate::fault::FaultKind;
 use crate::redfish::message::Request;
@@ -102,6 +103,12 @@ impl Caller {
         let (head, body) = request.into_parts();
         let body = if body.is_end_stream() {
             Bytes::new()
+        } else if head
+            .headers
+            .get(header::CONTENT_TYPE)
+            .is_some_and(|kind| kind.as_bytes().starts_with(b"multipart/form-data"))
+        {
+            Box::pin(transfer::receive(body)).await.ok_or(BrokenOff)?
         } else {
             match Limited::new(body, BODY_MAX).collect().await {
                 Ok(body) => body.to_bytes(),
@@ -136,7 +143,17 @@ impl Caller {
             Some(bmc) if !is_first && bmc.core.faults.has(FaultKind::OneRequest) => {
                 Reaction::Hangup
             }
-            Some(mut bmc) => bmc.request(self.shared.now(), &request),
+            Some(mut bmc) => {
+                let reaction = bmc.request(self.shared.now(), &request);
+                if let Some(address) = bmc.redfish.jobs.download.take() {
+                    tokio::spawn(transfer::download(
+                        Arc::clone(&self.shared),
+                        machine,
+                        address,
+                    ));
+                }
+                reaction
+            }
             None => return Ok(nobody()),
         };
         match reaction {

@@ -2,6 +2,7 @@
 
 mod connection;
 mod response;
+mod transfer;
 
 use super::config::Layout;
 use super::place::{Place, ordinal_of};

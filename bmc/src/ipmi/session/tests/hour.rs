@@ -182,6 +182,7 @@ fn context(now: Mono, knobs: &Knobs) -> Context<'_> {
         is_owner: true,
         other_holds: false,
         has_children: false,
+        relative_flashes: false,
         parent: None,
         usual_boot: None,
         written: &[],

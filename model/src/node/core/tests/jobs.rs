@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 const MINUTE: Duration = Duration::from_secs(60);
 const FLASH: &str = "update firmware";
 
-fn machine() -> World {
+pub(super) fn machine() -> World {
     let mut world = World::deployable(|node| {
         node.provision_state = ProvisionState::Manageable;
         node.interfaces.firmware = "redfish".into();
@@ -21,7 +21,7 @@ fn machine() -> World {
     world
 }
 
-fn update() -> Value {
+pub(super) fn update() -> Value {
     let settings = json!([{"component": "bios", "url": "http://files.example/bios.exe"}]);
     json!({"interface": "firmware", "step": "update", "args": {"settings": settings}})
 }
@@ -39,7 +39,7 @@ impl World {
         });
     }
 
-    fn cleans_by(&mut self, step: &Value) {
+    pub(super) fn cleans_by(&mut self, step: &Value) {
         assert_eq!(
             self.verb(Verb::Clean, json!({"clean_steps": [step]})),
             Ok(NodeAnswer::Accepted)
@@ -157,6 +157,50 @@ fn the_next_conductor_does_not_send_what_the_lock_has_announced() {
         (world.state(), world.acted),
         (ProvisionState::Cleaning, Vec::new())
     );
+}
+
+#[test]
+fn a_file_that_does_not_reach_the_bmc_is_offered_four_times() {
+    let mut world = machine();
+    world.task_is(TaskState::NotReceived, false);
+    world.cleans_by(&update());
+    assert_eq!(world.operations(), [FLASH; 4]);
+    assert!(world.last_error().contains("nothing of it was installed"));
+}
+
+#[test]
+fn an_upload_whose_end_is_in_doubt_is_not_begun_anew() {
+    let mut world = machine();
+    world.task_is(TaskState::Running, false);
+    world.cleans_by(&update());
+    world.takes.push_back(dead().map(drop));
+    world.task_is(TaskState::Uploaded, false);
+    world.advance(MINUTE);
+    world.task_is(TaskState::NotReceived, false);
+    world.changes_hands();
+    world.advance(MINUTE * 125);
+    assert_eq!(world.operations(), [FLASH, "finish firmware upload"]);
+    assert!(world.last_error().contains("does not send it twice"));
+}
+
+#[test]
+fn a_card_keeps_its_history_while_the_bmc_hides_it() {
+    let (mut world, kind) = (machine(), Kind::Firmware);
+    let card = |version| json!({"nic:1": {"initial_version": version, "current_version": version}});
+    for body in [card("1"), card("2"), json!({"bios": {}}), card("2")].map(object) {
+        world.act(vec![NodeChange::Findings { kind, body }]);
+    }
+    let kept = world.state.objects().get(kind, NODE.0).expect("recorded");
+    let expected =
+        json!({"initial_version": "1", "current_version": "2", "last_version_flashed": "2"});
+    assert_eq!(kept.body.to_map()["nic:1"], expected);
+}
+
+#[test]
+fn a_mistyped_argument_clears_no_foreign_disks() {
+    let step = json!({"interface": "raid", "step": "clear_foreign_configuration", "args": {"controler": "c"}});
+    let refused = machine().refused(Verb::Clean, json!({"clean_steps": [step]}));
+    assert!(refused.text.contains("only args.controller"));
 }
 
 #[test]

@@ -277,14 +277,27 @@ impl Work {
                 call: Call::ReadTask(_) | Call::ReadStorage,
                 ..
             }
-        ) {
+        ) || self
+            .kind
+            .as_ref()
+            .is_some_and(|kind| kind.keeps_lock(hands.view(self.taken_over)))
+        {
             JOB_AGAIN
         } else {
             POLL_FIRST
         };
-        if let Doing::Asking { poll, why, .. } = &mut self.doing {
+        if let Doing::Asking {
+            call, poll, why, ..
+        } = &mut self.doing
+        {
             *why = wrong;
-            let pause = (now.since(poll.since) / 10).clamp(least, ASK_MAX);
+            // A BMC does not wait long for the last bytes of an upload.
+            let most = if call.is_about_upload() {
+                JOB_AGAIN
+            } else {
+                ASK_MAX
+            };
+            let pause = (now.since(poll.since) / 10).clamp(least, most);
             poll.next = PollNext::At(now + pause);
         }
         Turn::Wait

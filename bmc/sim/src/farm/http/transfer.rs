@@ -1,0 +1,57 @@
+//! Firmware on its way to a simulated BMC. All of it is read, and only both ends are kept.
+
+use super::super::Shared;
+use crate::redfish::firmware::duration;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Empty};
+use hyper::body::Incoming;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// What is kept of each end: enough for the heads of a form and the first line of its file.
+const END_BYTES: usize = 1024;
+/// A sender that is silent for so long is gone. It is the read timeout of common HTTP servers.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// The beginning and the end of a body; `None` if it breaks off.
+pub(super) async fn receive(mut body: Incoming) -> Option<Bytes> {
+    let (mut kept, mut has_paused) = (Vec::new(), false);
+    while let Some(frame) = timeout(SILENCE_MAX, body.frame()).await.ok()? {
+        kept.extend_from_slice(&frame.ok()?.into_data().unwrap_or_default());
+        if kept.len() > 2 * END_BYTES {
+            kept.drain(END_BYTES..kept.len() - END_BYTES);
+            if !std::mem::replace(&mut has_paused, true) {
+                tokio::time::sleep(duration(&kept, "pause_ms=").unwrap_or_default()).await;
+            }
+        }
+    }
+    Some(kept.into())
+}
+
+async fn get(address: &str) -> Option<Bytes> {
+    let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
+    let answer = timeout(SILENCE_MAX, client.get(address.parse().ok()?))
+        .await
+        .ok()?;
+    receive(
+        answer
+            .ok()
+            .filter(|answer| answer.status().is_success())?
+            .into_body(),
+    )
+    .await
+}
+
+/// Fetches the file of a machine's task.
+pub(super) async fn download(shared: Arc<Shared>, machine: u32, address: String) {
+    let file = get(&address).await;
+    if let Some(mut bmc) = shared.bmc(machine) {
+        let bmc = &mut *bmc;
+        bmc.redfish
+            .jobs
+            .fetched(&mut bmc.core, shared.now(), &address, file.as_deref());
+    }
+}

@@ -1,0 +1,38 @@
+//! The firmware of network cards. Sources: DSP2046 NetworkAdapter; Ironic `redfish/firmware.py` for their names.
+
+use super::answer;
+use super::conversation::Conversation;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+/// Most cards that are read. A server with eight GPUs has ten.
+const CARDS_MAX: usize = 32;
+
+/// A card as a firmware component with its name, if it tells a version.
+fn component(card: &Value) -> Option<(String, Value)> {
+    let mut controllers = card["Controllers"].as_array()?.iter();
+    let version = controllers.find_map(|one| answer::text(one, "FirmwarePackageVersion"))?;
+    let text = |key| answer::text(card, key);
+    let id = text("SerialNumber").or_else(|| text("Id"))?;
+    let component = json!({
+        "initial_version": version, "current_version": version,
+        "vendor": text("Manufacturer"), "model": text("Model"), "serial_number": text("SerialNumber"),
+    });
+    Some((format!("nic:{id}"), component))
+}
+
+impl Conversation<'_> {
+    /// The cards in the chassis of a system; none if they cannot be read in half of the time that is left. HPE fails at them until
+    /// the machine has booted, which must not hide the BIOS.
+    pub(super) async fn read_adapters(&mut self, system: &Value) -> Vec<(String, Value)> {
+        let limit = self.turn.deadline.duration_since(Instant::now()) / 2;
+        let read = async {
+            let chassis = self.linked(system, "/Links/Chassis/0").await.ok()??;
+            self.each_of(&chassis, "/NetworkAdapters", CARDS_MAX, component)
+                .await
+                .ok()
+        };
+        let cards = tokio::time::timeout(limit, read).await;
+        cards.ok().flatten().unwrap_or_default()
+    }
+}

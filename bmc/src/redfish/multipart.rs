@@ -1,0 +1,182 @@
+//! One upload of firmware, as a stream beside the calls of its BMC (DSP0266 §Multipart HTTP push updates).
+//!
+//! The last byte of the file is held back until [`Transfer::gate`] opens. Before that, the upload can end in any way without an effect.
+
+use super::exchange::{ExchangeError, HttpAnswer, exchange};
+use super::stream::Stream;
+use baton_model::port::BoxFuture;
+use bytes::Bytes;
+use http_body_util::combinators::UnsyncBoxBody;
+use hyper::body::{Body, Frame};
+use hyper::header::{self, HeaderValue};
+use hyper::{Request, Uri};
+use serde_json::Value;
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio_util::task::AbortOnDropHandle;
+
+/// Uploads of one conductor at a time. At 5 MB/s each, they leave a third of a gigabit link to power sync.
+const UPLOADS_MAX: usize = 16;
+/// An upload that has not moved for so long gives up its place. It is also the limit of the command that finishes it.
+const STALL_MAX: Duration = Duration::from_secs(120);
+/// Between the parts. It is random, so that no firmware contains it.
+const BOUNDARY: &str = "baton6f1d0c9a47e3b8525ad07c41e9f3b26d";
+
+/// The content of a file, with its exact size.
+pub(super) type File = UnsyncBoxBody<Bytes, io::Error>;
+
+/// Opens the file that the conductor serves at an address.
+pub(super) type Open =
+    Box<dyn Fn(Box<str>) -> BoxFuture<'static, Result<File, String>> + Send + Sync>;
+
+/// What all uploads share.
+pub(super) struct Uploads {
+    pub(super) open: OnceLock<Open>,
+    pub(super) places: Arc<Semaphore>,
+}
+
+impl Default for Uploads {
+    fn default() -> Self {
+        Self {
+            open: OnceLock::new(),
+            places: Arc::new(Semaphore::new(UPLOADS_MAX)),
+        }
+    }
+}
+
+/// What is to be uploaded.
+#[derive(Clone)]
+pub(super) struct Form {
+    pub(super) target: Uri,
+    pub(super) address: Box<str>,
+    pub(super) parameters: Value,
+    pub(super) bytes_max: Option<u64>,
+}
+
+/// An upload. Dropping it closes its connection.
+pub(super) struct Upload {
+    pub(super) task: Box<str>,
+    pub(super) form: Form,
+    /// `None` while it waits for a place.
+    pub(super) transfer: Option<Transfer>,
+}
+
+/// A request that is being sent.
+pub(super) struct Transfer {
+    bytes: u64,
+    /// Bytes of the file that the connection has not taken.
+    left: Arc<AtomicU64>,
+    pub(super) gate: oneshot::Sender<()>,
+    pub(super) answer: AbortOnDropHandle<Result<HttpAnswer, ExchangeError>>,
+}
+
+impl Transfer {
+    /// Sends the head of `request` with the form.
+    pub(super) fn start(
+        stream: Stream,
+        request: Request<()>,
+        form: &Form,
+        file: File,
+        place: OwnedSemaphorePermit,
+    ) -> Self {
+        let name = form.address.rsplit('/').next().unwrap_or_default();
+        let head = format!(
+            "--{BOUNDARY}\r\nContent-Disposition: form-data; name=\"UpdateParameters\"\r\nContent-Type: application/json\r\n\r\n{}\r\n\
+             --{BOUNDARY}\r\nContent-Disposition: form-data; name=\"UpdateFile\"; filename=\"{name}\"\r\n\
+             Content-Type: application/octet-stream\r\n\r\n",
+            form.parameters
+        );
+        let tail = format!("\r\n--{BOUNDARY}--\r\n").into_bytes();
+        let bytes = file.size_hint().lower();
+        let length = bytes + (head.len() + tail.len()) as u64;
+        let (left, (gate, opened)) = (Arc::new(AtomicU64::new(bytes)), oneshot::channel());
+        let mut request = request.map(|()| Parts {
+            head: Some(head.into()),
+            file,
+            left: Arc::clone(&left),
+            opened,
+            tail,
+        });
+        let kind = HeaderValue::try_from(format!("multipart/form-data; boundary={BOUNDARY}"));
+        let headers = request.headers_mut();
+        headers.insert(header::CONTENT_TYPE, kind.expect("it is ASCII"));
+        headers.insert(header::CONTENT_LENGTH, length.into());
+        let stalled = stalled(Arc::clone(&left));
+        let answer = AbortOnDropHandle::new(tokio::spawn(async move {
+            let _place = place;
+            tokio::select! {
+                biased;
+                told = exchange(stream, request) => told.map(|(answer, _)| answer),
+                error = stalled => Err(error),
+            }
+        }));
+        Self {
+            bytes,
+            left,
+            gate,
+            answer,
+        }
+    }
+
+    /// How far it is; `None` when it waits for the gate.
+    pub(super) fn percent(&self) -> Option<u64> {
+        let left = self.left.load(Ordering::Relaxed);
+        (left > 1).then(|| (self.bytes - left) * 100 / self.bytes)
+    }
+}
+
+async fn stalled(left: Arc<AtomicU64>) -> ExchangeError {
+    loop {
+        let before = left.load(Ordering::Relaxed);
+        tokio::time::sleep(STALL_MAX).await;
+        if left.load(Ordering::Relaxed) == before {
+            return ExchangeError::Closed(format!("no progress for {} s", STALL_MAX.as_secs()));
+        }
+    }
+}
+
+/// The body of the request.
+struct Parts {
+    head: Option<Bytes>,
+    file: File,
+    left: Arc<AtomicU64>,
+    opened: oneshot::Receiver<()>,
+    /// What is held back.
+    tail: Vec<u8>,
+}
+
+impl Body for Parts {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let piece = if let Some(head) = self.head.take() {
+            head
+        } else if self.tail.is_empty() {
+            return Poll::Ready(None);
+        } else if let Some(frame) = ready!(Pin::new(&mut self.file).poll_frame(cx)) {
+            let mut piece = frame?.into_data().unwrap_or_default();
+            if let Some(&last) = piece.last()
+                && piece.len() as u64 == self.left.load(Ordering::Relaxed)
+            {
+                self.tail.insert(0, last);
+                piece.truncate(piece.len() - 1);
+            }
+            self.left.fetch_sub(piece.len() as u64, Ordering::Relaxed);
+            piece
+        } else {
+            ready!(Pin::new(&mut self.opened).poll(cx)).map_err(io::Error::other)?;
+            self.left.store(0, Ordering::Relaxed);
+            std::mem::take(&mut self.tail).into()
+        };
+        Poll::Ready(Some(Ok(Frame::data(piece))))
+    }
+}

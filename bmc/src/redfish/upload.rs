@@ -1,0 +1,180 @@
+//! Firmware for BMCs that cannot fetch it. An upload takes minutes, so it is no call: it looks like a task of the BMC, and moves on
+//! when that is polled. Only its end is a command (ADR 33).
+
+use super::RedfishClient;
+use super::answer;
+use super::conversation::Conversation;
+use super::exchange::{ExchangeError, HttpAnswer};
+use super::multipart::{File, Form, Open, Transfer, Upload};
+use baton_model::machine::{BmcError, Receipt, Task, TaskState};
+use bytes::Bytes;
+use hyper::body::Body;
+use hyper::{Method, StatusCode, Uri};
+use serde_json::{Value, json};
+use std::io;
+use std::sync::Arc;
+
+impl RedfishClient {
+    /// Says, once, how the firmware that this conductor serves at an address is read. The body knows its size.
+    pub fn set_firmware<F, B>(&self, open: impl Fn(Box<str>) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<B, String>> + Send + 'static,
+        B: Body<Data = Bytes, Error = io::Error> + Send + 'static,
+    {
+        let open: Open = Box::new(move |address| {
+            let file = open(address);
+            Box::pin(async move { file.await.map(File::new) })
+        });
+        self.shared.uploads.open.get_or_init(|| open);
+    }
+}
+
+/// Where an update service takes uploads, if it cannot fetch files with this protocol.
+pub(super) fn needed(service: &Value, protocol: &str) -> Option<Uri> {
+    let action = &service["Actions"]["#UpdateService.SimpleUpdate"];
+    let protocols = action["TransferProtocol@Redfish.AllowableValues"].as_array();
+    let fetches = action["target"].is_string()
+        && protocols.is_none_or(|all| all.iter().any(|one| one == protocol));
+    answer::link(
+        service["MultipartHttpPushUri"]
+            .as_str()
+            .filter(|_| !fetches)?,
+    )
+}
+
+fn task(state: TaskState, words: &str) -> Task {
+    Task {
+        state,
+        wants_restart: false,
+        words: words.into(),
+    }
+}
+
+impl Conversation<'_> {
+    /// The `UpdateParameters` of an upload.
+    pub(super) async fn upload_parameters(
+        &mut self,
+        system: &Value,
+        targets: Option<&[Box<str>]>,
+    ) -> Result<Value, BmcError> {
+        // OpenBMC wants its manager named. For others, an empty list means whatever the file is for.
+        let managers = self.managers(system).await?;
+        let paths = managers.iter().map(Uri::path);
+        let usual: Vec<Box<str>> = paths
+            .filter(|path| path.ends_with("/Managers/bmc"))
+            .map(Into::into)
+            .collect();
+        Ok(
+            json!({"Targets": targets.unwrap_or(&usual), "@Redfish.OperationApplyTime": "Immediate"}),
+        )
+    }
+
+    /// Notes what the job with this number uploads; the name of its task.
+    pub(super) fn plan_upload(&mut self, number: u64, form: Form) -> Box<str> {
+        let task: Box<str> = format!("{}{number}", Receipt::UPLOAD).into();
+        self.link.upload = Some(Box::new(Upload {
+            task: task.clone(),
+            form,
+            transfer: None,
+        }));
+        task
+    }
+
+    /// How far an upload is. It begins here, when it has a place.
+    pub(super) async fn read_upload(&mut self, name: &str) -> Result<Task, BmcError> {
+        let Some(upload) = self
+            .link
+            .upload
+            .as_mut()
+            .filter(|upload| *upload.task == *name)
+        else {
+            return Ok(task(TaskState::NotReceived, "the upload was interrupted"));
+        };
+        if let Some(ended) = upload
+            .transfer
+            .take_if(|transfer| transfer.answer.is_finished())
+        {
+            self.link.upload = None;
+            let why = match ended.answer.await {
+                Ok(Ok(told)) if told.status == StatusCode::UNAUTHORIZED => self.words(&told).into(),
+                Ok(Ok(told)) => {
+                    let words = format!("the upload was refused: {}", self.words(&told));
+                    return Ok(task(TaskState::Failed, &words));
+                }
+                Ok(Err(
+                    ExchangeError::Closed(why)
+                    | ExchangeError::Cut(why)
+                    | ExchangeError::Malformed(why),
+                )) => why,
+                Err(error) => error.to_string(),
+            };
+            return Ok(task(
+                TaskState::NotReceived,
+                &self.clean(&format!("the upload was interrupted: {why}")),
+            ));
+        }
+        match upload.transfer.as_ref().map(Transfer::percent) {
+            Some(Some(percent)) => Ok(task(TaskState::Running, &format!("Uploading, {percent} %"))),
+            Some(None) => Ok(task(TaskState::Uploaded, "Uploaded")),
+            None => {
+                let form = upload.form.clone();
+                Box::pin(self.begin_upload(&form)).await
+            }
+        }
+    }
+
+    async fn begin_upload(&mut self, form: &Form) -> Result<Task, BmcError> {
+        let uploads = &self.shared.uploads;
+        let place = Arc::clone(&uploads.places).try_acquire_owned();
+        let (Ok(place), Some(open)) = (place, uploads.open.get()) else {
+            return Ok(task(
+                TaskState::Waiting,
+                "Waiting for other uploads of this conductor",
+            ));
+        };
+        let file = match open(form.address.clone()).await {
+            Ok(file) => file,
+            Err(why) => return Ok(task(TaskState::NotReceived, &why)),
+        };
+        let bytes = file.size_hint().lower();
+        if let Some(max) = form.bytes_max.filter(|max| (1..bytes).contains(max)) {
+            let words = format!("the file has {bytes} bytes, and the BMC takes at most {max}");
+            return Ok(task(TaskState::Failed, &words));
+        }
+        // The BMC session may have expired during the wait.
+        self.read_system().await?;
+        let credentials = self.credentials().await?;
+        let stream = self.connect().await?;
+        let request = self.build(&Method::POST, &form.target, &credentials, &None);
+        if let Some(upload) = &mut self.link.upload {
+            upload.transfer = Some(Transfer::start(
+                stream,
+                request.map(drop),
+                form,
+                file,
+                place,
+            ));
+        }
+        Ok(task(TaskState::Running, "Uploading, 0 %"))
+    }
+
+    /// Sends the last bytes. `None` if the upload had ended without them.
+    pub(super) async fn finish_upload(
+        &mut self,
+        name: &str,
+    ) -> Result<Option<HttpAnswer>, BmcError> {
+        let upload = self.link.upload.take_if(|upload| *upload.task == *name);
+        let Some(transfer) = upload.and_then(|upload| upload.transfer) else {
+            return Ok(None);
+        };
+        if transfer.gate.send(()).is_err() {
+            return Ok(None);
+        }
+        match transfer.answer.await {
+            Ok(told) => told
+                .map(Some)
+                .map_err(|error| self.broken(&Method::POST, error)),
+            Err(error) => Err(self.garbled(&error.to_string())),
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Uploads of firmware.
+
+use super::jobs::start;
+use super::world::{Machine, World};
+use baton_bmc_sim::redfish::personality::OPENBMC;
+use baton_model::machine::{Answer, Call, Job, TaskState};
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use std::time::Duration;
+
+/// Machines that are to get this file.
+async fn uploading(third: u8, count: usize, file: Bytes) -> World {
+    let world = World::of(third, vec![&OPENBMC; count]).await;
+    world.client.set_firmware(move |_| {
+        std::future::ready(Ok(Full::new(file.clone()).map_err(std::io::Error::other)))
+    });
+    for machine in &world.machines {
+        world
+            .ask(
+                machine,
+                start(Job::Flash {
+                    address: "/bios-2.bin".into(),
+                    targets: None,
+                }),
+            )
+            .await;
+    }
+    world
+}
+
+/// The next state of the upload in which it does not run.
+async fn rests(world: &World, machine: &Machine) -> TaskState {
+    loop {
+        match world.ask(machine, Call::ReadTask("upload:1".into())).await {
+            Answer::Task(task) if task.state != TaskState::Running => return task.state,
+            _ => tokio::time::sleep(Duration::from_millis(5)).await,
+        }
+    }
+}
+
+#[tokio::test]
+async fn uploads_take_turns_block_no_read_and_have_no_effect_before_their_end() {
+    let world = uploading(71, 17, "abc".into()).await;
+    let (last, others) = world.machines.split_last().expect("machines");
+    for machine in others {
+        assert_eq!(rests(&world, machine).await, TaskState::Uploaded);
+        world.ask(machine, Call::ReadPower).await;
+    }
+    assert_eq!(rests(&world, last).await, TaskState::Waiting);
+    let task = async || {
+        let read = Call::ReadResource("/redfish/v1/TaskService/Tasks/1".into());
+        match world.ask(&others[0], read).await {
+            Answer::Resource(task) => task,
+            other => panic!("{other:?}"),
+        }
+    };
+    world
+        .ask(&others[0], start(Job::FinishUpload("upload:2".into())))
+        .await;
+    assert!(task().await.is_empty());
+    world
+        .ask(&others[0], start(Job::FinishUpload("upload:1".into())))
+        .await;
+    assert!(task().await.as_str().contains(r"\r\n\r\nabc\r\n--"));
+    assert_eq!(rests(&world, last).await, TaskState::Uploaded);
+}
+
+#[tokio::test]
+async fn a_file_that_is_too_large_for_the_bmc_is_not_uploaded() {
+    let world = uploading(72, 1, vec![0; 401 << 20].into()).await;
+    assert_eq!(rests(&world, &world.machines[0]).await, TaskState::Failed);
+}

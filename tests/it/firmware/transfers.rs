@@ -1,0 +1,33 @@
+//! Conductors that die while the file is on its way to the BMC.
+
+use super::{Machine, update};
+use crate::support::Dev;
+
+/// The conductor is killed when the timeline has `words`. The update succeeds, and the BMC has had so many tasks.
+fn survives(vendor: &str, words: &str, tasks: u8) {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);
+    let mut machine = Machine::new(&dev);
+    // More than the buffers of a connection hold.
+    let content = "pause_ms=3000 takes_ms=1".to_owned() + &" ".repeat(24 << 20);
+    machine.clean(&[update(&dev, &["nic:1"], &content)]);
+    machine.sees(&dev, words);
+    dev.kill(machine.owner);
+    machine.reaches(&dev, "manageable");
+    assert_eq!(machine.updated(), 1);
+    assert_eq!(
+        machine.bmc(&format!("TaskService/Tasks/{tasks}"))["TaskState"],
+        "Completed"
+    );
+    dev.stop();
+}
+
+#[test]
+fn a_broken_download_is_begun_anew() {
+    survives("xcc", "is being fetched", 2);
+}
+
+#[test]
+fn a_broken_upload_is_begun_anew_and_installed_once() {
+    survives("openbmc", "Uploading", 1);
+}
