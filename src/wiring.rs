@@ -105,6 +105,7 @@ impl Process {
                 async move { deployments.serve(peer, &request).await }
             })
         });
+        conductor.set_sensor_sink(notifications.clone());
         io.spawn(export_traces(config.clone(), conductor.ended()));
         let ports = ApiPorts {
             env,

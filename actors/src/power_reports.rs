@@ -5,7 +5,7 @@ use crate::shared::Shared;
 use crate::sync_pool::GetStats;
 use baton_model::freshness::FreshnessReport;
 use baton_model::ids::ConductorId;
-use baton_model::machine::SensorDigest;
+use baton_model::machine::{SensorCounts, SensorDigest};
 use baton_model::port::BoxFuture;
 use baton_model::port::peer::Peers;
 use baton_model::port::power::{PowerReport, PowerReports, Told};
@@ -129,6 +129,10 @@ impl PowerReports for PowerReporter {
 
     fn sensors(&self) -> Vec<SensorDigest> {
         self.shared.sensors().values().copied().collect()
+    }
+
+    fn sensor_counts(&self) -> SensorCounts {
+        *self.shared.sensor_counts()
     }
 
     fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, Told)>> {

@@ -8,10 +8,11 @@ use baton_model::command::Session;
 use baton_model::env::{Env, Mono};
 use baton_model::freshness::Freshness;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId};
-use baton_model::machine::{Call, SensorDigest};
+use baton_model::machine::{Call, SensorCounts, SensorDigest};
 use baton_model::node::core::Knobs;
 use baton_model::pool::BlockPrefix;
 use baton_model::port::agent::Agents;
+use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
 use baton_model::port::node::{EndedWork, NodeGateway};
@@ -146,6 +147,8 @@ pub struct Shared {
     freshness: Mutex<Freshness>,
     boot_times: Mutex<BootTimes>,
     sensors: Mutex<BTreeMap<NodeId, SensorDigest>>,
+    sensor_counts: Mutex<SensorCounts>,
+    pub(crate) sensor_sink: OnceLock<Arc<dyn SensorSink>>,
     /// Machines that power sync has switched.
     pub(crate) corrected: AtomicU64,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
@@ -185,6 +188,8 @@ impl Shared {
             freshness: Mutex::new(Freshness::new()),
             boot_times: Mutex::default(),
             sensors: Mutex::default(),
+            sensor_counts: Mutex::default(),
+            sensor_sink: OnceLock::new(),
             corrected: AtomicU64::new(0),
             gateway: OnceLock::new(),
             agents: OnceLock::new(),
@@ -249,6 +254,13 @@ impl Shared {
     /// The last periodic sensor readings of the nodes owned here.
     pub fn sensors(&self) -> MutexGuard<'_, BTreeMap<NodeId, SensorDigest>> {
         self.sensors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What reads of sensors have brought.
+    pub fn sensor_counts(&self) -> MutexGuard<'_, SensorCounts> {
+        self.sensor_counts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How long machines take to boot. Held for a microsecond at a time.

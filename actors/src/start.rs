@@ -22,6 +22,7 @@ use baton_model::pool::{BlockPrefix, PoolSettings};
 use baton_model::port::BoxFuture;
 use baton_model::port::agent::Agents;
 
+use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{ChangeSink, Proposer, Sessions};
 use baton_model::port::compute::{Compute, Notifier};
 use baton_model::port::console::ConsoleRequest;
@@ -279,6 +280,11 @@ impl Conductor {
     /// Lets the actors of nodes reach the deploy agents in their machines.
     pub fn set_agents(&self, agents: Arc<dyn Agents>) {
         self.shared.set_agents(agents);
+    }
+
+    /// Hands periodic sensor readings to this sink from now on; the first stands.
+    pub fn set_sensor_sink(&self, sink: Arc<dyn SensorSink>) {
+        drop(self.shared.sensor_sink.set(sink));
     }
 
     /// Tells of all work that ends from now on, to whoever asks first.

@@ -8,6 +8,7 @@
 pub mod client;
 mod console;
 pub mod ipmi;
+mod mark;
 mod reconnect;
 pub mod redfish;
 pub mod vendor;

@@ -218,7 +218,14 @@ impl Operator {
         Ok(if json {
             format!("{found:#}")
         } else {
-            words::node(&found, &sensors::lines(&self.sensors(node).await))
+            let told = self.sensors(node).await;
+            words::node(
+                &found,
+                &[
+                    ("sensors", sensors::lines(&told)),
+                    ("events", sensors::events(&told)),
+                ],
+            )
         })
     }
 

@@ -1,4 +1,4 @@
-//! The sensors of a machine in the lines of `baton node`.
+//! The sensors and the event log of a machine in the lines of `baton node`.
 
 use super::status::word;
 use super::{LOOK_EVERY, Operator, list};
@@ -8,6 +8,9 @@ use tokio::time::Instant;
 
 /// How long new readings are waited for. Whoever asks about a node with a dead BMC wants the rest of the answer soon.
 const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Entries of the event log that are shown whatever their severity. They leave room for the rest on one screen.
+const NEWEST_MAX: usize = 5;
 
 impl Operator {
     /// What is known of the sensors of a node; null from a conductor of a version without sensors.
@@ -51,5 +54,24 @@ pub(super) fn lines(told: &Value) -> Vec<String> {
     if told["reading"] == true {
         lines.push("being read; ask again in a moment".to_owned());
     }
+    lines
+}
+
+/// The newest entries of the event log, and older ones that are critical.
+pub(super) fn events(told: &Value) -> Vec<String> {
+    let log = &told["log"];
+    let mut lines = Vec::from_iter(
+        log["total"]
+            .as_u64()
+            .map(|total| format!("{total} in the log of the BMC")),
+    );
+    for (row, entry) in list(&log["entries"]).iter().enumerate() {
+        if row < NEWEST_MAX || entry["severity"] == "Critical" {
+            let [at, severity, message] =
+                ["at", "severity", "message"].map(|key| word(&entry[key]));
+            lines.push(format!("{at}  {severity}: {message}"));
+        }
+    }
+    lines.extend(log["problem"].as_str().map(str::to_owned));
     lines
 }

@@ -77,7 +77,7 @@ pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> Stri
 }
 
 /// What a node does, waits for and went through.
-pub(super) fn node(node: &Value, sensors: &[String]) -> String {
+pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     let live = &node["live"];
     let mut lines = vec![format!("{} ({})", word(&node["name"]), word(&node["uuid"]))];
     let mut line = |name: &str, text: String| lines.push(format!("  {name:<12}{text}"));
@@ -138,8 +138,10 @@ pub(super) fn node(node: &Value, sensors: &[String]) -> String {
             ),
         );
     }
-    for (row, text) in sensors.iter().enumerate() {
-        line(if row == 0 { "sensors" } else { "" }, text.clone());
+    for (name, texts) in hardware {
+        for (row, text) in texts.iter().enumerate() {
+            line(if row == 0 { name } else { "" }, text.clone());
+        }
     }
     for event in list(&live["timeline"]) {
         lines.push(format!(

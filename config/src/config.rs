@@ -112,12 +112,23 @@ impl Config {
             && self.oslo_messaging_notifications.driver != NotificationDriver::Noop
     }
 
+    /// The topics that get sensor readings, if there is a broker.
+    #[must_use]
+    pub fn sensor_topics(&self) -> &[String] {
+        let section = &self.oslo_messaging_notifications;
+        if self.sensor_data.send_sensor_data && section.driver != NotificationDriver::Noop {
+            &section.topics
+        } else {
+            &[]
+        }
+    }
+
     /// Where notifications go; `None` if none are sent.
     #[must_use]
     pub fn notification_url(&self) -> Option<&TransportUrl> {
         let own = self.oslo_messaging_notifications.transport_url.as_ref();
         own.or(self.default.transport_url.as_ref())
-            .filter(|_| self.wants_notifications())
+            .filter(|_| self.wants_notifications() || !self.sensor_topics().is_empty())
     }
 
     /// Warnings about a valid configuration: former names, options without effect in this version, passwords without encryption, and cleaning

@@ -91,15 +91,18 @@ const RULES: &[Contradiction] = &[
     },
     Contradiction {
         keys: &[
+            ("oslo_messaging_notifications", "topics"),
             ("DEFAULT", "control_exchange"),
             ("DEFAULT", "versioned_notifications_topics"),
         ],
         find: |config| {
             let max = AMQP_NAME_MAX - ".error".len();
             let topics = config.default.versioned_notifications_topics.iter();
-            let mut names = topics.chain([&config.default.control_exchange]);
+            let mut names = topics
+                .chain(config.sensor_topics())
+                .chain([&config.default.control_exchange]);
             names.any(|name| !(1..=max).contains(&name.len())).then(|| {
-                format!("the names in `DEFAULT.control_exchange` and `versioned_notifications_topics` must have 1 to {max} bytes")
+                format!("the names in `oslo_messaging_notifications.topics`, `DEFAULT.control_exchange` and `versioned_notifications_topics` must have 1 to {max} bytes")
             })
         },
     },

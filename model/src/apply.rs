@@ -538,6 +538,7 @@ impl Entry<'_> {
                     write.accepted = true;
                 }
             }
+            NodeChange::LogAlarm(alarm) => record.log_alarm = Some(alarm),
             NodeChange::UsesJobs => {}
             NodeChange::Fenced => record.unfenced = None,
             NodeChange::Asked { id, alone } => {

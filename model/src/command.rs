@@ -12,7 +12,7 @@ use crate::json::Json;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
 use crate::level::Since;
-use crate::machine::{BootMode, FoundPort};
+use crate::machine::{BootMode, FoundPort, LogAlarm};
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::intent::{BmcWrite, Intent};
 use crate::node::power::{PowerCause, PowerState};
@@ -335,6 +335,9 @@ pub enum NodeChange {
     /// Changes nothing. It has steps with jobs of the BMC refused while a conductor could not take them over.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     UsesJobs,
+    /// Record a critical entry of the event log, or that it needs no more attention.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    LogAlarm(Box<LogAlarm>),
 }
 
 /// Work of which only so much may go on at once in the whole cluster (Ironic's `ConcurrentActionLimit`).

@@ -11,6 +11,8 @@ mod boot;
 mod call;
 mod command;
 mod error;
+mod event_log;
+mod health;
 mod indicator;
 mod inventory;
 mod job;
@@ -23,6 +25,8 @@ pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};
 pub use command::BmcCommand;
 pub use error::{BmcError, ErrorClass};
+pub use event_log::{LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, LogSource};
+pub use health::Health;
 pub use indicator::{Component, Indicator, IndicatorState};
 pub use job::{
     Controller, Drive, FirmwareFile, FirmwareSource, Job, NewVolume, Receipt, Task, TaskState,
@@ -30,6 +34,6 @@ pub use job::{
 };
 pub use power::{PowerAction, PowerReading};
 pub use sensor::{
-    Health, Measure, Peaks, Sensor, SensorDigest, SensorKind, SensorPart, SensorReport,
-    SensorSource, Unit,
+    Measure, Peaks, Sensor, SensorCounts, SensorDigest, SensorId, SensorKind, SensorPart,
+    SensorReport, SensorSource, Unit,
 };

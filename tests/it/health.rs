@@ -1,7 +1,15 @@
 //! A fan fails: everything that operators look at says so, on every conductor.
 
-use crate::support::{Dev, eventually, exchange, get};
+use crate::deploy::reaches;
+use crate::support::{Client, Dev, eventually, exchange, get};
 use std::process::Command;
+
+fn baton(dev: &Dev, words: &[&str]) -> String {
+    let admin = format!("127.0.0.1:{}", dev.admin(1));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_baton"));
+    let said = command.args(words).args(["--admin", &admin]).output();
+    String::from_utf8_lossy(&said.expect("baton starts").stdout).into_owned()
+}
 
 #[test]
 fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
@@ -23,16 +31,10 @@ fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
             });
         }
     };
-    let baton = |words: &[&str]| {
-        let admin = format!("127.0.0.1:{}", dev.admin(1));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_baton"));
-        let said = command.args(words).args(["--admin", &admin]).output();
-        String::from_utf8_lossy(&said.expect("baton starts").stdout).into_owned()
-    };
     let fault = r#"{"machines": "all", "faults": {"kind": "broken", "part": "fan"}}"#;
     exchange(dev.control(), "PUT", "/v1/faults", fault).expect("a fault");
     until_critical(true);
-    let status = baton(&["status"]);
+    let status = baton(&dev, &["status"]);
     assert!(
         status.contains("2 hardware health Critical, since "),
         "{status}"
@@ -47,7 +49,7 @@ fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
                 told["read_at"].is_string().then_some(())
             });
         }
-        let node = baton(&["node", name]);
+        let node = baton(&dev, &["node", name]);
         assert!(node.contains("Critical: Fan 2, 0 RPM"), "{node}");
     }
     let fleet = get(dev.admin(1), "/admin/v1/fleet?select=health%3Dcritical").expect("the fleet");
@@ -55,6 +57,108 @@ fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
 
     exchange(dev.control(), "DELETE", "/v1/faults", "").expect("no fault");
     until_critical(false);
-    assert!(!baton(&["status"]).contains("hardware health"));
+    assert!(!baton(&dev, &["status"]).contains("hardware health"));
+    dev.stop();
+}
+
+#[test]
+fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start_with(
+        5,
+        data.path(),
+        &[
+            "--redfish=4",
+            "--personality=idrac,ilo,xcc,supermicro",
+            "--sync-interval=1",
+        ],
+    );
+    for conductor in dev.conductors() {
+        let periodic = "\n[sensor_data]\nsend_sensor_data = true\ninterval = 1\nenable_for_undeployed_nodes = true\n";
+        let text = std::fs::read_to_string(dev.config(conductor)).expect("readable");
+        std::fs::write(dev.config(conductor), text + periodic).expect("writable");
+        dev.signal(conductor, "-HUP");
+    }
+    let mut client = Client::start(&dev, 1);
+    let names = [0, 1, 2, 3, 4].map(|number| format!("sim-0000{number}"));
+    let log_with = |name: &str, total: u8| {
+        eventually("the event log", || {
+            let told = get(dev.admin(1), &format!("/admin/v1/nodes/{name}/sensors"))?;
+            (told["log"]["total"] == total).then(|| told["log"]["entries"].clone())
+        })
+    };
+    let breaks = |part: &str| {
+        let fault =
+            format!(r#"{{"machines": "all", "faults": {{"kind": "broken", "part": "{part}"}}}}"#);
+        exchange(dev.control(), "PUT", "/v1/faults", &fault).expect("a fault");
+    };
+    for name in &names {
+        let pin = r#"{"conductor": "conductor-2"}"#;
+        exchange(
+            dev.admin(1),
+            "PUT",
+            &format!("/admin/v1/nodes/{name}/pin"),
+            pin,
+        );
+        assert_eq!(
+            reaches(&dev, 1, name, "available")["conductor"],
+            "conductor-2"
+        );
+        log_with(name, 0);
+    }
+    breaks("memory");
+    let alarms = "5 critical event in the log of the BMC, since ";
+    eventually("the alarms", || {
+        baton(&dev, &["status"]).contains(alarms).then_some(())
+    });
+    let metrics = Command::new("curl")
+        .args([
+            "-s",
+            "--noproxy",
+            "*",
+            &format!("127.0.0.1:{}/metrics", dev.admin(2)),
+        ])
+        .output();
+    let metrics = String::from_utf8(metrics.expect("curl is installed").stdout).expect("text");
+    assert!(
+        metrics.contains("baton_bmc_log_entries_total{severity=\"Critical\"} 5\n"),
+        "{metrics}"
+    );
+    let (_, reads) = metrics
+        .split_once("baton_sensor_reads_total{outcome=\"complete\"} ")
+        .expect("the counter");
+    assert!(!reads.starts_with('0'));
+
+    dev.kill(2);
+    breaks("fan");
+    for name in &names {
+        let entries = log_with(name, 2);
+        for (row, part) in ["Fan 2", "DIMM 1"].into_iter().enumerate() {
+            let message = entries[row]["message"].as_str().expect("text");
+            assert!(message.contains(part), "{entries}");
+            assert!(baton(&dev, &["node", name]).contains(&format!("Critical: {message}")));
+        }
+        eventually("the health", || {
+            (client.table(&["node", "show", name])["health"] == "Critical").then_some(())
+        });
+        assert!(baton(&dev, &["nodes", "event=critical"]).contains(name));
+        client.run(&["node", "manage", name]);
+        reaches(&dev, 1, name, "manageable");
+        let step = r#"[{"interface": "management", "step": "clear_event_log"}]"#;
+        client.run(&["node", "clean", name, "--clean-steps", step]);
+    }
+    for name in &names {
+        reaches(&dev, 1, name, "manageable");
+        log_with(name, 0);
+        let history = client.table(&["node", "history", "list", name]).to_string();
+        assert_eq!(
+            history.matches("has logged a critical event").count(),
+            1,
+            "{history}"
+        );
+    }
+    eventually("the end of the alarms", || {
+        (!baton(&dev, &["status"]).contains("critical event")).then_some(())
+    });
     dev.stop();
 }

@@ -24,3 +24,8 @@ fn each_change_is_heard_once_with_the_payload_of_ironic() {
 fn a_broker_in_trouble_delays_only_notifications() {
     run("outages");
 }
+
+#[test]
+fn sensor_readings_are_heard_and_hold_up_nothing_else() {
+    run("sensors");
+}

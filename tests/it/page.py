@@ -82,6 +82,16 @@ with sync_playwright() as playwright:
             assert too_wide <= 0, (place, width, too_wide)
     assert page.title() == "sim-00003 · baton", "what users write is run"
 
+    # What a BMC has logged is shown, and only as text.
+    page.goto(base + "/#/node/sim-00005")
+    log = page.locator("section", has=page.get_by_role("heading", name="Event log"))
+    expect(log).to_contain_text("CriticalFan 2 has stopped.", timeout=20000)
+    told = json.loads(ask("/admin/v1/nodes/sim-00005/sensors"))
+    told["log"] |= {"total": 4096, "entries": [{"at": None, "severity": "OK", "message": MARKUP}]}
+    page.route("**/sim-00005/sensors", lambda route: route.fulfill(json=told))
+    page.reload()
+    expect(log).to_contain_text(re.compile(f"the newest 1 of 4,096.*{re.escape(MARKUP)}"), timeout=20000)
+
     # The table is in the order of a column. A typing error is no failure of the conductor.
     page.goto(base + "/#/fleet")
     rows = page.locator("tbody tr")

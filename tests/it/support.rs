@@ -251,7 +251,7 @@ impl Dev {
         }
     }
 
-    fn config(&self, conductor: u8) -> PathBuf {
+    pub(crate) fn config(&self, conductor: u8) -> PathBuf {
         self.data.join(format!("conductor-{conductor}/baton.toml"))
     }
 

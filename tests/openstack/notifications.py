@@ -1,12 +1,15 @@
-"""What a listener hears of baton. Arguments: `events` or `outages`, the program, an empty directory."""
+"""What a listener hears of baton. Arguments: `events`, `sensors` or `outages`, the program, an empty directory."""
 
 import os
 import pathlib
 import signal
+import subprocess
 import sys
 import urllib.error
+from typing import Any
 
-from messaging import SECRET, Conductor, Listener, eventually, send
+from ironic.drivers.modules import ipmitool
+from messaging import PATIENCE, SECRET, Conductor, Listener, eventually, send
 from services import Stack, free_port
 
 TOPIC = "ironic_versioned_notifications"
@@ -124,6 +127,58 @@ def power_sync(stack: Stack, api: Conductor, listener: Listener) -> None:
     listener.expect("node.power_state_corrected.success", from_power="power on", power_state="power off")
 
 
+def sensors(stack: Stack, binary: str) -> None:
+    """Readings have Ironic's form, and other notifications pass while RabbitMQ refuses them."""
+    url = f"rabbit://127.0.0.1:{stack.ports['rabbitmq']}//"
+    ipmi, redfish, control = free_port(), free_port(), free_port()
+    options = ["--ipmi=1", "--redfish=1", "--no-tls", "--address=127.0.0.1", "--power=off", f"--ipmi-port={ipmi}"]
+    stack.start("bmc", binary, "bmc-sim", *options, f"--redfish-port={redfish}", f"--control-port={control}")
+    stack.start_queue()
+    listener = Listener(url, "notifications", amqp_durable_queues=True)
+    api = Conductor(stack, binary, 1, [free_port()])
+    del api.options["DEFAULT"]["notification_level"]
+    api.start(
+        DEFAULT={"transport_url": url, "enabled_hardware_types": ["ipmi", "redfish", "fake-hardware"]},
+        sensor_data={"send_sensor_data": True, "interval": 1, "enable_for_undeployed_nodes": True},
+    )
+    eventually("the conductor", api.serves)
+    places: dict[str, dict[str, object]] = {
+        "ipmi": {"ipmi_address": "127.0.0.1", "ipmi_port": ipmi},
+        "redfish": {"redfish_address": f"http://127.0.0.1:{redfish}"},
+    }
+    for driver, place in places.items():
+        info = {**place, f"{driver}_username": "admin", f"{driver}_password": "password"}
+        api.ask("POST", "nodes", {"name": driver, "driver": driver, "driver_info": info})
+        api.ask("PUT", f"nodes/{driver}/states/provision", {"target": "manage"})
+    heard: dict[str, Any] = {}
+
+    def has_both() -> bool:
+        _, event, message, _ = listener.heard["info"].get(timeout=PATIENCE)
+        driver = message["node_name"]
+        assert (event, message["event_type"]) == (f"hardware.{driver}.metrics", f"{event}.update"), message
+        assert message["node_uuid"] == api.ask("GET", f"nodes/{driver}")["uuid"]
+        heard[driver] = message["payload"]
+        return len(heard) == len(places)
+
+    eventually("the readings", has_both)
+    command = f"ipmitool -I lanplus -C 3 -H 127.0.0.1 -p {ipmi} -U admin -P password sdr -v"
+    ironic = ipmitool._parse_ipmi_sensors_data(None, subprocess.check_output(command.split(), text=True))
+    for group in ("Temperature", "Fan", "Other"):
+        wanted = {key: {f: one[f] for f in ("Sensor ID", "Sensor Reading")} for key, one in ironic[group].items()}
+        assert heard["ipmi"][group] == wanted, (heard, wanted)
+    fan = {"identity": "0", "reading": 1200, "reading_units": "RPM", "health": "OK"}
+    assert heard["redfish"]["Fan"]["0@1"] == fan, heard
+    assert list(heard["redfish"]["Power"]) == ["0:Power@1"], heard
+    api.stop()
+
+    # RabbitMQ keeps names with `amq.` for itself.
+    listener = Listener(url, TOPIC, amqp_durable_queues=True)
+    api.start(DEFAULT={"notification_level": "info"}, oslo_messaging_notifications={"topics": ["amq.sensors"]})
+    api.logs("could not send sensor readings")
+    api.ask("POST", "chassis", {"description": "passes"})
+    listener.expect_whole("chassis.create", description="passes")
+
+
 def secure_broker(stack: Stack, port: int) -> dict[str, object]:
     """Gives RabbitMQ a user, a virtual host, and a TLS port that wants client certificates; the options for it."""
     new = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes"]
@@ -238,7 +293,7 @@ def main() -> None:
     scenario, binary, directory = sys.argv[1:]
     stack = Stack(pathlib.Path(directory))
     try:
-        {"events": events, "outages": outages}[scenario](stack, binary)
+        {"events": events, "sensors": sensors, "outages": outages}[scenario](stack, binary)
     except BaseException:
         for log in stack.dir.glob("conductor-*.log"):
             print(log.name, log.read_text()[-3000:], file=sys.stderr)

@@ -93,6 +93,16 @@ impl NodeActor {
             }
             Effect::WakeAt(at) => self.arm(at, ctx),
             Effect::ForgetBmc => self.driver_info_changed(),
+            Effect::Sensed { counts, is_to_send } => {
+                *self.shared.sensor_counts() += counts;
+                if let Some(sink) = self.shared.sensor_sink.get().filter(|_| is_to_send) {
+                    sink.sensed(
+                        self.core.record(),
+                        self.shared.env.clock.wall(),
+                        self.core.sensors(),
+                    );
+                }
+            }
             Effect::Note(note) => self.note(&note),
         }
     }

@@ -166,6 +166,7 @@ fn context<'a>(
         .flatten();
     core::Context {
         usual_boot,
+        level: state.level(),
         is_owner,
         other_holds,
         has_children,

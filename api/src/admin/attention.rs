@@ -246,7 +246,7 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
         for trouble in Trouble::of(node) {
             let key = match trouble {
                 // Neither the last error nor the network has broken the hardware.
-                Trouble::Health(_) => (trouble, String::new(), None),
+                Trouble::Health(_) | Trouble::Log => (trouble, String::new(), None),
                 _ => (trouble, gist(trouble, node), network(node)),
             };
             found.entry(key).or_default().add(node, trouble.since(node));

@@ -98,6 +98,7 @@ impl Collector for Freshness {
             let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             ConstGauge::new(count(number)).encode(metric)?;
         }
+        super::sensor_metrics::encode_counts(self.0.sensor_counts(), &mut encoder)?;
         super::sensor_metrics::encode(&self.0.sensors(), &mut encoder)
     }
 }

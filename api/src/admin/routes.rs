@@ -152,11 +152,12 @@ fn of_nodes(routes: Routes) -> Routes {
         .get("/admin/v1/nodes/{node}", "Everything that baton knows about a node beyond the Ironic API", node, nodes::show)
         .get("/admin/v1/nodes/{node}/redfish?path", "The Redfish resource at this path, as the BMC shows it",
             json!({"*": "any"}), nodes::resource)
-        .get("/admin/v1/nodes/{node}/sensors", "The last sensor readings, and the highest values over time.",
+        .get("/admin/v1/nodes/{node}/sensors", "The last sensor readings, the highest values over time, and the event log of the BMC.",
             json!({
                 "read_at": "text?", "reading": "flag", "problem": "text?",
                 "sensors": [{"kind": "text", "name": "text", "health": "text?", "value": "number?", "unit": "text?"}],
                 "highest": [{"kind": "text", "unit": "text", "points": [{"at": "text?", "value": "number"}]}],
+                "log": {"total": "int?", "problem": "text?", "entries": [{"at": "text?", "severity": "text", "message": "text"}]},
             }),
             sensors::show)
         .post("/admin/v1/nodes/{node}/sync", "Reads the power state now.", Value::Null, Value::Null, nodes::sync)

@@ -2,6 +2,7 @@
 //! the names and each of the other words. A MAC address, the address of a BMC, and the first eight characters of a UUID are names too.
 //! The page, its address and the command line use the same words.
 
+use super::trouble::has_log_alarm;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
@@ -94,6 +95,7 @@ enum Of {
     Power,
     Fault,
     Health,
+    Event,
     Maintenance,
     Locked,
     Conductor,
@@ -138,6 +140,8 @@ impl Of {
                 .health()
                 .map_or("unknown", Health::as_str)
                 .to_lowercase(),
+            Self::Event if has_log_alarm(node) => "critical".to_owned(),
+            Self::Event => "none".to_owned(),
             Self::Maintenance => yes(node.maintenance).to_owned(),
             Self::Locked => yes(node.is_locked()).to_owned(),
             Self::Conductor => state.owner(node).map_or_else(
@@ -163,6 +167,7 @@ impl Of {
                 all.chain(["none"]).collect()
             }
             Self::Health => vec!["ok", "warning", "critical", "unknown"],
+            Self::Event => vec!["critical", "none"],
             Self::Maintenance | Self::Locked => vec!["yes", "no"],
             Self::Conductor
             | Self::Group
@@ -175,11 +180,12 @@ impl Of {
     }
 }
 
-const KEYS: [(&str, Of); 11] = [
+const KEYS: [(&str, Of); 12] = [
     ("state", Of::State),
     ("power", Of::Power),
     ("fault", Of::Fault),
     ("health", Of::Health),
+    ("event", Of::Event),
     ("maintenance", Of::Maintenance),
     ("locked", Of::Locked),
     ("conductor", Of::Conductor),

@@ -1,8 +1,9 @@
-//! The periodic sensor readings of this conductor's nodes as metrics. No label names a node or a sensor.
+//! The sensor readings and events of this conductor's nodes as metrics. No label names a node or a sensor.
 
-use baton_model::machine::{Health, Measure, SensorDigest, SensorKind, Unit};
+use baton_model::machine::{Health, Measure, SensorCounts, SensorDigest, SensorKind, Unit};
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use std::fmt;
 
@@ -40,6 +41,37 @@ pub(super) fn encode(nodes: &[SensorDigest], encoder: &mut DescriptorEncoder<'_>
         let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         if let Some(value) = value {
             ConstGauge::new(value).encode(metric)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn encode_counts(
+    counts: SensorCounts,
+    encoder: &mut DescriptorEncoder<'_>,
+) -> fmt::Result {
+    let reads = [
+        ("complete", counts.complete),
+        ("incomplete", counts.incomplete),
+    ];
+    let entries = Health::ALL.map(|health| (health.as_str(), counts.entries[health as usize]));
+    for (name, help, label, values) in [
+        (
+            "baton_sensor_reads",
+            "Finished reads of all sensors of a machine",
+            "outcome",
+            &reads[..],
+        ),
+        (
+            "baton_bmc_log_entries",
+            "Entries that have appeared in the event log of a BMC between two reads",
+            "severity",
+            &entries[..],
+        ),
+    ] {
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+        for &(value, count) in values {
+            ConstCounter::new(count).encode(family.encode_family(&[(label, value)])?)?;
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! `GET /admin/v1/nodes/{node}/sensors`: the readings that the conductor of a node has. It answers at once, and renews old ones.
+//! `GET /admin/v1/nodes/{node}/sensors`: the readings and events that the conductor of a node has. It answers at once, and renews old ones.
 
 use super::Admin;
 use super::error::AdminError;
@@ -61,14 +61,18 @@ pub(super) async fn show(
             "value": sensor.measure.map(Measure::value), "unit": sensor.measure.map(|one| one.unit.as_str()),
         })
     });
-    let highest = Unit::ALL
+    let highest = Unit::WITH_PEAK
         .into_iter()
         .filter_map(|unit| highest(&report, unit));
+    let entries = report.log.entries.iter().rev().map(|entry| {
+        json!({"at": entry.at.and_then(time), "severity": entry.severity.as_str(), "message": entry.text})
+    });
     Ok(Reply::of(&json!({
         "read_at": report.history.last().and_then(|(at, _)| time(*at)),
         "reading": report.is_reading,
         "problem": report.problem,
         "sensors": sensors.collect::<Value>(),
         "highest": highest.collect::<Value>(),
+        "log": {"total": report.log.total, "problem": report.log.problem, "entries": entries.collect::<Value>()},
     })))
 }

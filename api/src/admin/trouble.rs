@@ -11,6 +11,11 @@ pub(super) fn bad_health(node: &NodeRecord) -> Option<Health> {
         .filter(|health| *health > Health::Ok && !node.maintenance)
 }
 
+/// Whether its BMC has logged a critical event lately. Power sync does not end this in maintenance either.
+pub(super) fn has_log_alarm(node: &NodeRecord) -> bool {
+    node.log_alarm.as_ref().is_some_and(|alarm| alarm.is_open) && !node.maintenance
+}
+
 /// What is wrong with a node that nobody works on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Trouble {
@@ -19,14 +24,16 @@ pub(super) enum Trouble {
     Failed(&'static str),
     NotVerified,
     Health(Health),
+    Log,
 }
 
 impl Trouble {
-    /// The troubles of a node: one in managing it, and one of its hardware.
+    /// The troubles of a node: one in managing it, and those of its hardware.
     pub(super) fn of(node: &NodeRecord) -> impl Iterator<Item = Self> + use<> {
         Self::in_managing(node)
             .into_iter()
             .chain(bad_health(node).map(Self::Health))
+            .chain(has_log_alarm(node).then_some(Self::Log))
     }
 
     fn in_managing(node: &NodeRecord) -> Option<Self> {
@@ -50,6 +57,7 @@ impl Trouble {
             Self::Login => Onsets::of(node).login,
             Self::Fault(_) => Onsets::of(node).fault,
             Self::Health(_) => Onsets::of(node).health,
+            Self::Log => node.log_alarm.as_ref().map(|alarm| alarm.at),
             Self::Failed(_) | Self::NotVerified => node.provision_updated_at,
         }
     }
@@ -60,6 +68,7 @@ impl Trouble {
             Self::Fault(fault) => fault.to_owned(),
             Self::Failed(state) => state.to_owned(),
             Self::NotVerified => "not manageable yet".to_owned(),
+            Self::Log => "critical event in the log of the BMC".to_owned(),
             Self::Health(health) => format!("hardware health {}", health.as_str()),
         }
     }
@@ -70,6 +79,7 @@ impl Trouble {
             Self::Fault(fault) => format!("fault={}", fault.replace(' ', "-")),
             Self::Failed(state) => format!("state={}", state.replace(' ', "-")),
             Self::NotVerified => "state=enroll error!=".to_owned(),
+            Self::Log => "event=critical".to_owned(),
             Self::Health(health) => {
                 format!("health={} maintenance=no", health.as_str().to_lowercase())
             }
@@ -91,6 +101,9 @@ impl Trouble {
                 "Correct the cause, then deploy again, or run `baremetal node undeploy`."
             }
             Self::NotVerified => "Correct the cause, then run `baremetal node manage`.",
+            Self::Log => {
+                "`baton node NAME` and the node history show the event. This ends after a day, or when the log is cleared."
+            }
             Self::Health(_) => {
                 "`baton node NAME` shows the sensors that are not OK. Repair the machine, or set the node to maintenance until then."
             }

@@ -4,9 +4,11 @@ use crate::http::ident::draw_uuid;
 use crate::v1::payloads::payload;
 use baton_config::sections::NotificationLevel;
 use baton_model::env::Entropy;
+use baton_model::ids::WallMs;
 use baton_model::notification::{Action, Notification, Status};
 use baton_model::port::broker::Message;
 use jiff::Timestamp;
+use serde::Serialize;
 use serde_json::json;
 use std::sync::Arc;
 
@@ -40,12 +42,27 @@ impl Envelope {
                 "conductor"
             }
         };
-        let (_, level) = level(notification);
+        let event_type = format!(
+            "baremetal.{subject}.{}.{}",
+            action.as_str(),
+            status.as_str()
+        );
+        self.wrap((service, &event_type), level(notification).1, *at, payload)
+    }
+
+    /// The messages of any event of one of Ironic's services.
+    pub(super) fn wrap(
+        &self,
+        (service, event_type): (&str, &str),
+        level: &str,
+        at: WallMs,
+        payload: impl Serialize,
+    ) -> Vec<Message> {
         let at = Timestamp::from_millisecond(at.0.cast_signed()).unwrap_or_default();
         let mut message = json!({
             "message_id": draw_uuid(&*self.entropy),
             "publisher_id": format!("ironic-{service}.{}", self.host),
-            "event_type": format!("baremetal.{subject}.{}.{}", action.as_str(), status.as_str()),
+            "event_type": event_type,
             "priority": level.to_uppercase(),
             "timestamp": at.strftime("%Y-%m-%d %H:%M:%S%.6f").to_string(),
             "payload": payload,

@@ -6,31 +6,44 @@
 //!
 //! No stage waits for the next: what does not fit is dropped and counted. Records become messages at once, because the size of a
 //! message is known, and it has no config drive.
+//!
+//! Sensor readings have a queue of their own. They are sent only while the backlog is empty, and never again: newer ones follow.
 
 mod envelope;
 pub(crate) mod metrics;
+mod sensors;
 
 use baton_config::Config;
 use baton_config::sections::NotificationLevel;
 use baton_model::env::Env;
-use baton_model::ids::LogIndex;
+use baton_model::ids::{LogIndex, WallMs};
+use baton_model::machine::Sensor;
+use baton_model::node::record::NodeRecord;
 use baton_model::notification::Notification;
-use baton_model::port::broker::{Broker, Message};
+use baton_model::port::broker::{Broker, Message, SensorSink};
 use baton_model::port::cluster::ChangeSink;
 use baton_model::state::Change;
 use envelope::{Envelope, level};
 use metrics::NotificationMetrics;
+use sensors::SensorData;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver, UnboundedSender};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// Notifications that are no messages yet: four for each of the 4096 proposals that a conductor can have in progress.
 const INBOX_MAX: usize = 16_384;
 
 /// Messages that share one wait for confirms. As many can arrive twice after a lost connection.
 const BATCH_MAX: usize = 200;
+
+/// Reads of sensors that wait: 12 s of 10,000 machines a minute, in some 10 MiB.
+const READINGS_MAX: usize = 2048;
+
+/// Those of one batch, which is the most that another notification waits for.
+const READINGS_BATCH_MAX: usize = 32;
 
 /// A message beyond the limit of RabbitMQ (16 MiB by default) would fail its batch for ever. Usual ones have 2 to 5 KiB.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
@@ -49,6 +62,9 @@ pub struct Notifications {
     topics: u64,
     /// `None` ends the task, after it has sent what came before.
     inbox: Sender<Option<Notification>>,
+    /// 0: no readings are sent.
+    sensor_topics: u64,
+    readings: Sender<SensorData>,
     metrics: NotificationMetrics,
 }
 
@@ -67,22 +83,30 @@ impl Notifications {
             .default
             .notification_level
             .filter(|_| broker.is_some());
+        let (readings, waiting) = mpsc::channel(READINGS_MAX);
+        let sensor_topics = broker
+            .as_ref()
+            .map_or(0, |_| config.sensor_topics().len() as u64);
         if let Some(broker) = broker {
+            let envelope = |topics: &[String]| Envelope {
+                host: config.host(),
+                topics: topics.into(),
+                entropy: env.entropy.clone(),
+            };
             let backlog = Backlog {
-                envelope: Envelope {
-                    host: config.host(),
-                    topics: topics.clone(),
-                    entropy: env.entropy.clone(),
-                },
+                envelope: envelope(topics),
+                sensor_envelope: envelope(config.sensor_topics()),
                 free_bytes: AtomicUsize::new((config.notifier.backlog_mib as usize) << 20),
                 metrics: metrics.clone(),
             };
-            runtime.spawn(backlog.run(records, broker));
+            runtime.spawn(backlog.run(records, waiting, broker));
         }
         Self {
             level,
             topics: topics.len() as u64,
             inbox,
+            sensor_topics,
+            readings,
             metrics,
         }
     }
@@ -127,18 +151,42 @@ impl ChangeSink for Notifications {
     }
 }
 
+impl SensorSink for Notifications {
+    fn sensed(&self, node: &Arc<NodeRecord>, at: WallMs, sensors: &[Sensor]) {
+        if self.sensor_topics > 0
+            && let Ok(place) = self.readings.try_reserve()
+        {
+            place.send(SensorData {
+                node: node.clone(),
+                at,
+                sensors: sensors.into(),
+            });
+        } else {
+            self.metrics.dropped.inc_by(self.sensor_topics);
+        }
+    }
+}
+
 struct Backlog {
     envelope: Envelope,
+    sensor_envelope: Envelope,
     /// The bound of the channel of messages, together with the batch that is being sent.
     free_bytes: AtomicUsize,
     metrics: NotificationMetrics,
 }
 
 impl Backlog {
-    async fn run(self, mut inbox: Receiver<Option<Notification>>, broker: impl Broker) {
+    async fn run(
+        self,
+        mut inbox: Receiver<Option<Notification>>,
+        readings: Receiver<SensorData>,
+        broker: impl Broker,
+    ) {
         let (backlog, messages) = mpsc::unbounded_channel();
-        let work =
-            futures_util::future::join(self.fill(&mut inbox, backlog), self.send(messages, broker));
+        let work = futures_util::future::join(
+            self.fill(&mut inbox, backlog),
+            self.send(messages, readings, broker),
+        );
         tokio::select! {
             biased;
             () = self.metrics.keep_reporting() => {}
@@ -168,20 +216,53 @@ impl Backlog {
         }
     }
 
-    async fn send(&self, mut backlog: UnboundedReceiver<Message>, mut broker: impl Broker) {
-        // The first batch is empty, so that a wrong login is logged at the start.
-        let mut batch = Vec::new();
+    async fn send(
+        &self,
+        mut backlog: UnboundedReceiver<Message>,
+        mut readings: Receiver<SensorData>,
+        mut broker: impl Broker,
+    ) {
+        // An empty batch, so that a wrong login is logged at the start.
+        deliver(&mut broker, &[]).await;
+        // After a failure with readings: until when they wait.
+        let mut paused = None;
         loop {
-            let rejected = deliver(&mut broker, &batch).await;
-            self.metrics.dropped.inc_by(rejected as u64);
-            self.metrics.sent.inc_by((batch.len() - rejected) as u64);
-            for message in batch.drain(..) {
-                self.free_bytes.fetch_add(message.body.len(), Relaxed);
-                self.metrics.waiting.dec();
+            let (mut batch, mut reads) = (Vec::new(), Vec::new());
+            let next_reads = async {
+                if let Some(until) = paused {
+                    sleep_until(until).await;
+                }
+                readings.recv_many(&mut reads, READINGS_BATCH_MAX).await
+            };
+            tokio::select! {
+                biased;
+                count = backlog.recv_many(&mut batch, BATCH_MAX) => if count == 0 {
+                    return;
+                },
+                1.. = next_reads => {}
             }
-            if backlog.recv_many(&mut batch, BATCH_MAX).await == 0 {
-                return;
-            }
+            let lost = if reads.is_empty() {
+                let rejected = deliver(&mut broker, &batch).await;
+                for message in &batch {
+                    self.free_bytes.fetch_add(message.body.len(), Relaxed);
+                    self.metrics.waiting.dec();
+                }
+                rejected
+            } else {
+                batch.extend(
+                    reads
+                        .iter()
+                        .flat_map(|read| read.messages(&self.sensor_envelope)),
+                );
+                let told = broker.publish(&batch).await;
+                if let (Err(error), None) = (&told, paused) {
+                    tracing::warn!(event = "notifications_failing", %error, "could not send sensor readings to RabbitMQ");
+                }
+                paused = told.is_err().then(|| Instant::now() + PAUSE_MAX);
+                told.unwrap_or(batch.len())
+            };
+            self.metrics.dropped.inc_by(lost as u64);
+            self.metrics.sent.inc_by((batch.len() - lost) as u64);
         }
     }
 }

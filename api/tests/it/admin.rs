@@ -11,7 +11,7 @@ use baton_model::env::Mono;
 use baton_model::freshness::{Freshness, FreshnessReport, Watch};
 use baton_model::ids::{ConductorId, LogIndex};
 use baton_model::machine::{
-    Answer as MachineAnswer, BmcError, Call, PowerRead, PowerReading, SensorDigest,
+    Answer as MachineAnswer, BmcError, Call, PowerRead, PowerReading, SensorCounts, SensorDigest,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{
@@ -36,6 +36,10 @@ struct Reports(StateView);
 impl PowerReports for Reports {
     fn corrected(&self) -> u64 {
         7
+    }
+
+    fn sensor_counts(&self) -> SensorCounts {
+        SensorCounts::default()
     }
 
     fn sensors(&self) -> Vec<SensorDigest> {

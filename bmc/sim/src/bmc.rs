@@ -6,6 +6,7 @@
 use super::account::{Account, Guard};
 use super::core::{Contacts, Core, Counters, Limits};
 use super::draw::Draw;
+use super::event_log::EventLog;
 use super::fault::{Fault, FaultKind, Faults, Repeated};
 use super::ipmi::{Exchange, IpmiFace};
 use super::journal::Origin;
@@ -96,6 +97,7 @@ impl Bmc {
                 contacts: Contacts::default(),
                 rests_until: Mono(0),
                 ssh_port: None,
+                log: EventLog::default(),
                 draw: Draw::new(blueprint.seed, u64::from(number)),
             },
             ipmi: IpmiFace::default(),
@@ -238,6 +240,9 @@ impl Bmc {
         if fault.kind() == FaultKind::Reboot {
             self.ipmi.forget_sessions();
             self.redfish.sessions.clear();
+        }
+        if let Fault::Broken { part } = fault {
+            self.core.log.add(now, part);
         }
         self.core.faults.set(now, fault);
         if fault.kind() == FaultKind::Lockout {

@@ -2,6 +2,7 @@
 
 use super::account::{Account, Guard};
 use super::draw::Draw;
+use super::event_log::EventLog;
 use super::fault::{FaultKind, Faults};
 use super::journal::{Origin, Outcome};
 use super::machine::Machine;
@@ -148,6 +149,7 @@ pub struct Core {
     pub personality: &'static Personality,
     /// What is wrong with it.
     pub faults: Faults,
+    pub(crate) log: EventLog,
     /// Session limits.
     pub limits: Limits,
     /// What it saw.

@@ -25,6 +25,7 @@ pub mod control;
 pub mod core;
 pub mod dev;
 pub mod draw;
+mod event_log;
 pub mod farm;
 pub mod fault;
 mod guest;

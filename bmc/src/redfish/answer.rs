@@ -275,7 +275,10 @@ pub(super) fn printable(text: &str) -> String {
     let mut out: String = text
         .chars()
         .map(|character| {
-            if character.is_control() {
+            // The others break the line, or reverse the text that follows.
+            if character.is_control()
+                || matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
+            {
                 ' '
             } else {
                 character

@@ -27,7 +27,10 @@ impl RedfishClient {
                 } => Some(path),
                 _ => None,
             },
-            is_patient: !matches!(call, Call::ReadPower | Call::ReadSensors(_)),
+            is_patient: !matches!(
+                call,
+                Call::ReadPower | Call::ReadSensors(_) | Call::ReadLog(_)
+            ),
             ..Turn::new(target, call.operation(), budget)
         };
         turn.within(async {
@@ -77,6 +80,7 @@ impl Conversation<'_> {
             Call::ReadStorage => self.read_storage().await.map(Answer::Storage),
             Call::ReadMedia => self.read_media().await.map(Answer::Media),
             Call::ReadResource(path) => self.read_resource(path).await.map(Answer::Resource),
+            Call::ReadLog(source) => Ok(Answer::LogPart(Box::new(self.read_log(source).await?))),
             Call::ReadSensors(source) => self.read_sensors(source).await.map(Answer::SensorPart),
             Call::Send {
                 session: BmcSession::Ipmi(_),
@@ -106,6 +110,7 @@ impl Conversation<'_> {
             BmcCommand::SetSecureBoot(on) => self.set_secure_boot(*on).await,
             BmcCommand::ApplyBios(wanted) => self.apply_bios(wanted).await,
             BmcCommand::ResetBios => self.reset_bios().await,
+            BmcCommand::ClearLog => self.clear_log().await,
             BmcCommand::SetIndicator(wanted) => self.set_indicator(wanted).await,
             BmcCommand::EjectMedia(kind) => self.eject_media(kind.as_deref()).await,
             BmcCommand::InsertMedia(image) => self.insert_media(image).await,

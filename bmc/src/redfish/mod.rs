@@ -22,6 +22,7 @@ pub(crate) mod console;
 mod conversation;
 mod delivery;
 mod drive;
+mod event_log;
 mod events;
 mod exchange;
 mod failure;

@@ -7,7 +7,7 @@ use super::answer::{self, link_at};
 use super::conversation::Conversation;
 use super::resource::links;
 use baton_model::machine::{
-    BmcError, Health, Measure, Sensor, SensorKind, SensorPart, SensorSource, Unit,
+    BmcError, Health, Measure, Sensor, SensorId, SensorKind, SensorPart, SensorSource, Unit,
 };
 use hyper::Uri;
 use serde_json::Value;
@@ -21,7 +21,7 @@ impl Conversation<'_> {
         let SensorSource::Resource(path) = source else {
             return Ok(of_system(&self.read_system().await?));
         };
-        let path = answer::link(path).ok_or_else(|| self.unsupported("this is no path"))?;
+        let path = self.named(path)?;
         let found = self.resource(&path).await?;
         Ok(found.as_ref().map(of_resource).unwrap_or_default())
     }
@@ -59,6 +59,7 @@ fn of_system(system: &Value) -> SensorPart {
     let sensors = sensors.map(|(kind, name, health)| Sensor {
         kind,
         name: name.into(),
+        id: None,
         measure: None,
         health,
     });
@@ -78,15 +79,31 @@ fn of_resource(resource: &Value) -> SensorPart {
     let schema = resource["@odata.type"].as_str().unwrap_or_default();
     let schema = schema.trim_start_matches('#').split('.').next();
     let list = |key: &str| resource[key].as_array().into_iter().flatten();
+    let path = resource["@odata.id"].as_str().unwrap_or_default();
+    let chassis = path
+        .trim_end_matches('/')
+        .rsplit('/')
+        .nth(1)
+        .unwrap_or_default();
+    let member = |one: &Value, unit, pointers: &[&str]| {
+        let within = if unit == Unit::Watts { ":Power" } else { "" };
+        let key = one["MemberId"]
+            .as_str()
+            .map(|id| answer::printable(&format!("{id}{within}@{chassis}")));
+        Sensor {
+            id: key.map(|key| SensorId::Member(key.into())),
+            ..measuring(one, unit, pointers)
+        }
+    };
     let (mut sensors, mut more) = (Vec::new(), answer::members(resource));
     match schema.unwrap_or_default() {
         "Chassis" => more = of_chassis(resource),
         "Thermal" => {
-            let temperature = |one| measuring(one, Unit::Celsius, &["/ReadingCelsius"]);
+            let temperature = |one| member(one, Unit::Celsius, &["/ReadingCelsius"]);
             sensors.extend(list("Temperatures").map(temperature));
             let fan = |one: &Value| match one["ReadingUnits"].as_str() {
-                Some("Percent") => measuring(one, Unit::Percent, &["/Reading"]),
-                _ => measuring(one, Unit::Rpm, &["/Reading"]),
+                Some("Percent") => member(one, Unit::Percent, &["/Reading"]),
+                _ => member(one, Unit::Rpm, &["/Reading"]),
             };
             sensors.extend(list("Fans").map(fan));
         }
@@ -94,18 +111,22 @@ fn of_resource(resource: &Value) -> SensorPart {
             sensors.extend(list("PowerControl").map(|one| Sensor {
                 kind: SensorKind::Power,
                 name: answer::text(one, "Name").unwrap_or_else(|| "Consumption".into()),
+                id: None,
                 measure: measure(one, Unit::Watts, &["/PowerConsumedWatts"]),
                 // Its status is that of the power limit: `Critical` on a Gigabyte H262 that has none.
                 health: None,
             }));
             let supply = |one| {
-                measuring(
+                member(
                     one,
                     Unit::Watts,
-                    &["/PowerInputWatts", "/LastPowerOutputWatts"],
+                    &["/LastPowerOutputWatts", "/PowerInputWatts"],
                 )
             };
             sensors.extend(numbered(list("PowerSupplies").map(supply).collect()));
+            sensors.extend(
+                list("Voltages").map(|one| measuring(one, Unit::Volts, &["/ReadingVolts"])),
+            );
         }
         "ThermalSubsystem" => more.extend(link_at(resource, "/Fans")),
         "PowerSubsystem" => more.extend(link_at(resource, "/PowerSupplies")),
@@ -190,6 +211,7 @@ fn judged(part: &Value, kind: SensorKind) -> Sensor {
     Sensor {
         kind,
         name: name.unwrap_or_else(|| kind.as_str().into()),
+        id: None,
         measure: None,
         health: answer::health(&part["Status"]).filter(|_| is_there(part)),
     }

@@ -7,6 +7,7 @@
 )]
 
 mod bad_bmcs;
+mod event_log;
 mod ipmi_farm;
 mod ipmi_sim;
 mod redfish;

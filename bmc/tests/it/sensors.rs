@@ -25,10 +25,8 @@ pub(crate) async fn walk(ask: impl AsyncFn(Call) -> Result<Answer, BmcError>) ->
     sensors
 }
 
-/// The sensors, each of which `ipmitool` has confirmed.
-async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
-    let (client, target) = (client(), Arc::new(target));
-    let sensors = walk(async |call| client.call(&target, &call, BUDGET).await).await;
+/// What `ipmitool` prints, with commas between the columns.
+pub(crate) async fn ipmitool(target: &IpmiTarget, command: [&str; 2]) -> String {
     let tool = Command::new("ipmitool")
         .args([
             "-I",
@@ -42,18 +40,18 @@ async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
             "-p",
             &target.port.to_string(),
         ])
-        .args([
-            "-U",
-            &target.username,
-            "-P",
-            target.password.expose(),
-            "-c",
-            "sdr",
-            "elist",
-        ])
+        .args(["-U", &target.username, "-P", target.password.expose(), "-c"])
+        .args(command)
         .output();
     let said = tool.await.expect("run scripts/setup").stdout;
-    let said = String::from_utf8_lossy(&said);
+    String::from_utf8_lossy(&said).into_owned()
+}
+
+/// The sensors, each of which `ipmitool` has confirmed.
+async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
+    let (client, target) = (client(), Arc::new(target));
+    let sensors = walk(async |call| client.call(&target, &call, BUDGET).await).await;
+    let said = ipmitool(&target, ["sdr", "elist"]).await;
     for sensor in &sensors {
         let line = said.lines().find(|line| line.starts_with(&*sensor.name));
         let line = line.unwrap_or_else(|| panic!("{sensor:?} is not in {said}"));
@@ -73,6 +71,7 @@ async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
             Unit::Rpm => "RPM",
             Unit::Percent => "percent",
             Unit::Watts => "Watts",
+            Unit::Volts => "Volts",
         });
         assert!(has(&[unit.unwrap_or_default()]), "{line}");
     }
@@ -180,11 +179,7 @@ async fn the_client_reads_from_ipmi_sim_what_ipmitool_reads() {
         ..IpmiTarget::clone(&sim.target())
     };
     let sensors = confirmed(reader).await;
-    assert_eq!(
-        sensors.len(),
-        analog.len() - 1 + discrete.len(),
-        "{sensors:#?}"
-    );
+    assert_eq!(sensors.len(), analog.len() + discrete.len(), "{sensors:#?}");
     for health in Health::ALL {
         assert!(
             sensors

@@ -34,7 +34,7 @@ choice! {
 }
 
 section! {
-    /// Where notifications go, if `DEFAULT.notification_level` is set.
+    /// Where notifications go, if `DEFAULT.notification_level` or `sensor_data.send_sensor_data` is set.
     pub struct NotificationsSection in "oslo_messaging_notifications";
     fixed because "the client of RabbitMQ is created when the conductor starts";
 
@@ -42,6 +42,8 @@ section! {
     driver: NotificationDriver = "messagingv2";
     /// The RabbitMQ servers: `rabbit://user:password@host:port,user:password@host:port/vhost`. Unset: `DEFAULT.transport_url`.
     transport_url: Option<TransportUrl> = Nothing;
+    /// Topics that get the periodic sensor readings. Empty: they are not sent.
+    topics: Vec<String> = ["notifications"];
 }
 
 section! {

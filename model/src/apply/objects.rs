@@ -131,6 +131,8 @@ impl Entry<'_> {
         if rows.is_empty() && self.state.level() >= 2 {
             let enforced = history::enforced(old, new, host, self.at, serial);
             rows.extend(enforced.or_else(|| history::health(old, new, host, self.at, serial)));
+            let serial = serial.saturating_add(rows.len() as u64);
+            rows.extend(history::log_alarm(old, new, host, self.at, serial));
         }
         if rows.is_empty() {
             return;

@@ -3,10 +3,12 @@
 use super::agent::AgentSteps;
 use super::boot::{BootMode, BootState};
 use super::call::BmcSession;
+use super::event_log::LogPart;
+use super::health::Health;
 use super::indicator::Indicator;
 use super::job::{Controller, FirmwareFile, Receipt, Task};
 use super::power::PowerReading;
-use super::sensor::{Health, SensorPart, SensorReport};
+use super::sensor::{SensorPart, SensorReport};
 use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
@@ -64,6 +66,9 @@ pub enum Answer {
     /// To `ReadMedia`: each drive as the API shows it.
     #[serde(serialize_with = "Since::<2>::variant")]
     Media(Vec<Json>),
+    /// To `ReadLog`.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    LogPart(Box<LogPart>),
 }
 
 /// What a read of the power state tells.

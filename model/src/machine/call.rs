@@ -2,6 +2,7 @@
 
 use super::agent::AgentCall;
 use super::command::BmcCommand;
+use super::event_log::LogSource;
 use super::job::Receipt;
 use super::sensor::SensorSource;
 use crate::level::Since;
@@ -51,6 +52,9 @@ pub enum Call {
     /// Reads what is in the virtual drives.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     ReadMedia,
+    /// Reads a part of the event log.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    ReadLog(Box<LogSource>),
 }
 
 impl Call {
@@ -67,6 +71,7 @@ impl Call {
             Self::ReadSubscriptions => "get subscriptions",
             Self::ReadResource(_) => "get resource",
             Self::ReadSensors(_) => "get sensors",
+            Self::ReadLog(_) => "get event log",
             Self::ReadTask(_) => "get task",
             Self::ReadStorage => "get RAID volumes",
             Self::ReadMedia => "get virtual media",
@@ -111,6 +116,7 @@ impl Call {
             | Self::ReadMedia
             | Self::ReadResource(_)
             | Self::ReadSensors(_)
+            | Self::ReadLog(_)
             | Self::Send { .. }
             | Self::Agent(_) => true,
             Self::ReadPower | Self::Identify | Self::ReadBoot | Self::EndSession(_) => false,

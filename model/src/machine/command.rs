@@ -45,6 +45,9 @@ pub enum BmcCommand {
     /// Start a job. The number tells it from the other jobs of its node.
     #[serde(serialize_with = "Since::<2>::variant")]
     Job(Box<(u64, Job)>),
+    /// Delete all entries of the event log.
+    #[serde(serialize_with = "Since::<2>::unit_variant")]
+    ClearLog,
 }
 
 impl BmcCommand {
@@ -63,6 +66,7 @@ impl BmcCommand {
             | Self::SetSecureBoot(_)
             | Self::ApplyBios(_)
             | Self::ResetBios
+            | Self::ClearLog
             | Self::SetIndicator(_)
             | Self::EjectMedia(_)
             | Self::InsertMedia(_) => true,
@@ -81,6 +85,7 @@ impl BmcCommand {
             self,
             Self::ApplyBios(_)
                 | Self::ResetBios
+                | Self::ClearLog
                 | Self::EjectMedia(_)
                 | Self::InsertMedia(_)
                 | Self::Job(_)
@@ -117,6 +122,7 @@ impl BmcCommand {
             Self::SetSecureBoot(_) => "set secure boot",
             Self::ApplyBios(_) => "apply BIOS settings",
             Self::ResetBios => "reset BIOS settings",
+            Self::ClearLog => "clear event log",
             Self::SetIndicator(_) => "set indicator",
             Self::SendRaw(_) => "send raw bytes",
             Self::ResetBmc { .. } => "restart BMC",

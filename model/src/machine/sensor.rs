@@ -1,43 +1,12 @@
-//! Sensors and health of a machine.
+//! Sensors of a machine.
 //!
 //! All sensors of a machine take up to hundreds of requests, and a BMC gets one call at a time. So one call reads one
 //! [`SensorSource`], and its answer names further ones. Power sync and work get their turn between two of them.
 
+use super::event_log::LogReport;
+use super::health::Health;
 use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
-
-/// How a BMC judges its machine or a part of it. The worst is the greatest.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum Health {
-    /// Nothing is wrong.
-    Ok,
-    /// It works, and somebody should look at it.
-    Warning,
-    /// It has failed, or is about to.
-    Critical,
-}
-
-impl Health {
-    /// All of them, the best first.
-    pub const ALL: [Self; 3] = [Self::Ok, Self::Warning, Self::Critical];
-
-    /// The word of Redfish and Ironic.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Ok => "OK",
-            Self::Warning => "Warning",
-            Self::Critical => "Critical",
-        }
-    }
-
-    /// What a word means, if anything.
-    #[must_use]
-    pub fn from_word(word: &str) -> Option<Self> {
-        let is_meant = |health: &Self| health.as_str().eq_ignore_ascii_case(word);
-        Self::ALL.into_iter().find(is_meant)
-    }
-}
 
 /// What a sensor watches.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -54,17 +23,20 @@ pub enum SensorKind {
     Disk,
     /// All memory, or one module.
     Memory,
+    /// A voltage.
+    Voltage,
 }
 
 impl SensorKind {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::System,
         Self::Temperature,
         Self::Fan,
         Self::Power,
         Self::Disk,
         Self::Memory,
+        Self::Voltage,
     ];
 
     /// Its word in the admin API and in metrics.
@@ -77,6 +49,7 @@ impl SensorKind {
             Self::Power => "power",
             Self::Disk => "disk",
             Self::Memory => "memory",
+            Self::Voltage => "voltage",
         }
     }
 }
@@ -92,11 +65,13 @@ pub enum Unit {
     Percent,
     /// Watts.
     Watts,
+    /// Volts.
+    Volts,
 }
 
 impl Unit {
-    /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 4] = [Self::Celsius, Self::Rpm, Self::Percent, Self::Watts];
+    /// Those whose highest value says something about a machine, in the order of their numbers.
+    pub const WITH_PEAK: [Self; 4] = [Self::Celsius, Self::Rpm, Self::Percent, Self::Watts];
 
     /// Its symbol.
     #[must_use]
@@ -106,6 +81,7 @@ impl Unit {
             Self::Rpm => "RPM",
             Self::Percent => "%",
             Self::Watts => "W",
+            Self::Volts => "V",
         }
     }
 
@@ -116,6 +92,7 @@ impl Unit {
             Self::Celsius => SensorKind::Temperature,
             Self::Rpm | Self::Percent => SensorKind::Fan,
             Self::Watts => SensorKind::Power,
+            Self::Volts => SensorKind::Voltage,
         }
     }
 }
@@ -144,6 +121,20 @@ impl Measure {
     }
 }
 
+/// What identifies a sensor besides its name.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum SensorId {
+    /// An IPMI sensor.
+    Ipmi {
+        /// Its number.
+        number: u8,
+        /// Its sensor type (IPMI 2.0, table 42-3).
+        sensor_type: u8,
+    },
+    /// A member of Redfish's `Thermal` or `Power`, by the key that Ironic gives it.
+    Member(Box<str>),
+}
+
 /// One sensor or part, as it was read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Sensor {
@@ -151,6 +142,8 @@ pub struct Sensor {
     pub kind: SensorKind,
     /// What the BMC calls it.
     pub name: Box<str>,
+    /// Its id.
+    pub id: Option<SensorId>,
     /// What it measures.
     pub measure: Option<Measure>,
     /// How the BMC judges it.
@@ -174,8 +167,8 @@ pub enum SensorSource {
     Resource(Box<str>),
     /// The IPMI sensor data record with this id.
     Record(u16),
-    /// The IPMI sensor that this record describes.
-    Described(Box<[u8]>),
+    /// The IPMI sensors that these records describe.
+    Described(Vec<Box<[u8]>>),
 }
 
 /// What one source tells.
@@ -187,8 +180,8 @@ pub struct SensorPart {
     pub more: Vec<SensorSource>,
 }
 
-/// The highest value in each unit, in the order of [`Unit::ALL`].
-pub type Peaks = [Option<Measure>; Unit::ALL.len()];
+/// The highest value in each unit, in the order of [`Unit::WITH_PEAK`].
+pub type Peaks = [Option<Measure>; Unit::WITH_PEAK.len()];
 
 /// The sensors of a machine in a few numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -203,7 +196,7 @@ impl SensorDigest {
     /// That of these sensors.
     #[must_use]
     pub fn of(sensors: &[Sensor]) -> Self {
-        let peaks = Unit::ALL.map(|unit| {
+        let peaks = Unit::WITH_PEAK.map(|unit| {
             let all = sensors.iter().filter_map(|sensor| sensor.measure);
             all.filter(|one| one.unit == unit)
                 .max_by_key(|one| one.thousandths)
@@ -227,4 +220,27 @@ pub struct SensorReport {
     pub is_reading: bool,
     /// Why readings are old or missing.
     pub problem: Option<Box<str>>,
+    /// The event log.
+    pub log: LogReport,
+}
+
+/// What reads of sensors and logs have brought.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SensorCounts {
+    /// Reads that got all sensors of a machine.
+    pub complete: u64,
+    /// The other reads.
+    pub incomplete: u64,
+    /// New entries of logs, in the order of [`Health::ALL`].
+    pub entries: [u64; Health::ALL.len()],
+}
+
+impl std::ops::AddAssign for SensorCounts {
+    fn add_assign(&mut self, more: Self) {
+        self.complete += more.complete;
+        self.incomplete += more.incomplete;
+        for (sum, count) in self.entries.iter_mut().zip(more.entries) {
+            *sum += count;
+        }
+    }
 }

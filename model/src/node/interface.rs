@@ -9,7 +9,7 @@ use super::relatives::{Parent, Relatives};
 use crate::command::{NodeChange, Reply};
 use crate::env::Mono;
 use crate::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
-use crate::machine::{AgentFailure, Answer, BmcError, BmcSession, Call, ErrorClass};
+use crate::machine::{AgentFailure, Answer, BmcError, BmcSession, Call, ErrorClass, SensorCounts};
 use crate::object::Object;
 use crate::planted::planted;
 use crate::pool::Priority;
@@ -42,6 +42,8 @@ pub struct Context<'a> {
     /// What operators have written for the work at hand: the rules for the findings of an inspection, the runbook of automated
     /// cleaning.
     pub written: &'a [Arc<Object>],
+    /// The feature level of the cluster.
+    pub level: u32,
     /// The options.
     pub knobs: &'a Knobs,
     /// The name of this conductor, for texts.
@@ -221,6 +223,13 @@ pub enum Effect {
     WakeAt(Mono),
     /// Forget what is remembered about the BMC: its address or credentials changed.
     ForgetBmc,
+    /// Sensors and event log have been read.
+    Sensed {
+        /// For the metrics.
+        counts: SensorCounts,
+        /// Whether there are new readings for a notification.
+        is_to_send: bool,
+    },
     /// Log this.
     Note(Note),
 }

@@ -5,6 +5,7 @@ pub mod boot;
 pub(crate) mod cleanup;
 pub mod core;
 pub mod edit;
+mod event_log;
 pub mod flash_guard;
 pub mod inspected;
 pub mod intent;

@@ -11,8 +11,8 @@ use crate::json::Json;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
 use crate::level::Since;
-use crate::machine::Health;
 use crate::machine::Tenant;
+use crate::machine::{Health, LogAlarm};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -152,6 +152,9 @@ pub struct NodeRecord {
     /// When its troubles began; see [`Onsets::of`].
     #[serde(default, with = "Since::<2>")]
     pub onsets: Option<Box<Onsets>>,
+    /// The last critical entry in the event log of its BMC.
+    #[serde(default, with = "Since::<2>")]
+    pub log_alarm: Option<Box<LogAlarm>>,
 
     /// `name`
     pub name: Option<Box<str>>,

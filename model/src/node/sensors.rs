@@ -1,6 +1,6 @@
 //! The sensor readings of one machine, in the memory of its conductor, and the round that renews them source by source.
 //!
-//! A *search* follows everything that the BMC names. The rounds after it read only the sources that had sensors.
+//! A *search* follows everything that the BMC names. The rounds after it read only the sources that had sensors, or could not be read.
 
 use super::interface::ReadError;
 use crate::env::Mono;
@@ -8,7 +8,6 @@ use crate::ids::WallMs;
 use crate::machine::{
     BmcError, Health, Sensor, SensorDigest, SensorPart, SensorReport, SensorSource,
 };
-use std::time::Duration;
 
 /// Sensors that are kept. A server with eight GPUs has some 200 of the kinds that are read.
 pub(super) const SENSORS_MAX: usize = 512;
@@ -20,24 +19,39 @@ pub(super) const HISTORY_MAX: usize = 144;
 const FAILURES_MAX: u8 = 3;
 /// After so many incomplete rounds in a row, what is missing is not expected back.
 const INCOMPLETE_MAX: u8 = 3;
-/// How long the result of a search is used: a disk that is plugged in is seen after this time.
-const SEARCH_EVERY: Duration = Duration::from_secs(3600);
+/// IPMI sensors that one call reads after a search. They share the cost of a call, and fit into its 5 s on a slow BMC.
+const BATCH_MAX: usize = 8;
 
 /// One read of all sensors.
 #[derive(Clone, Debug, Default)]
 struct Round {
     is_search: bool,
+    /// Until when the result of this search is used.
+    until: Mono,
     sources: Vec<SensorSource>,
     /// How many of them have been asked.
     done: usize,
     /// Those that had sensors.
     useful: Vec<SensorSource>,
+    /// Those that could not be read.
+    failed: Vec<SensorSource>,
     sensors: Vec<Sensor>,
     failures: u8,
     problem: Option<Box<str>>,
 }
 
 impl Round {
+    fn keep(&mut self, source: SensorSource) {
+        match (self.useful.last_mut(), source) {
+            (Some(SensorSource::Described(batch)), SensorSource::Described(more))
+                if batch.len() < BATCH_MAX =>
+            {
+                batch.extend(more)
+            }
+            (_, source) => self.useful.push(source),
+        }
+    }
+
     fn add(&mut self, part: SensorPart) {
         let sensors = part.sensors.into_iter();
         self.sensors.extend(sensors.filter(|one| !one.is_blank()));
@@ -71,12 +85,13 @@ pub(super) struct Readings {
 }
 
 impl Readings {
-    /// Begins a round, unless one is under way.
-    pub(super) fn begin(&mut self, now: Mono) {
+    /// Begins a round, unless one is under way. If it is a search, the next one is at `search_at`.
+    pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
         self.found.take_if(|(_, until)| *until <= now);
         let known = self.found.as_ref().map(|(sources, _)| sources);
         self.round.get_or_insert_with(|| Round {
             is_search: known.is_none(),
+            until: search_at,
             sources: known.cloned().unwrap_or_else(|| vec![SensorSource::All]),
             ..Round::default()
         });
@@ -89,7 +104,7 @@ impl Readings {
     }
 
     /// Takes the answer of [`Self::source`].
-    pub(super) fn hear(&mut self, now: Mono, wall: WallMs, told: Result<SensorPart, ReadError>) {
+    pub(super) fn hear(&mut self, wall: WallMs, told: Result<SensorPart, ReadError>) {
         let (Some(source), Some(mut round)) = (self.source().cloned(), self.round.take()) else {
             return;
         };
@@ -97,12 +112,16 @@ impl Readings {
         match told {
             Ok(part) => {
                 round.failures = 0;
-                round
-                    .useful
-                    .extend((!part.sensors.is_empty()).then_some(source));
+                if !part.sensors.is_empty() {
+                    round.keep(source);
+                } else if !part.more.is_empty() {
+                    // Outside a search, this is a source that has failed during the last one.
+                    self.found = None;
+                }
                 round.add(part);
             }
             Err(error) => {
+                round.failed.push(source);
                 round.failures += match &error {
                     // The BMC is there. A Cisco C240 was recorded with `null` for twenty drives in a row.
                     ReadError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
@@ -115,13 +134,13 @@ impl Readings {
         if round.done < round.sources.len() && round.failures < FAILURES_MAX {
             self.round = Some(round);
         } else {
-            self.end(now, wall, round);
+            self.end(wall, round);
         }
     }
 
-    fn end(&mut self, now: Mono, wall: WallMs, mut round: Round) {
-        if round.is_search && round.problem.is_none() && !round.useful.is_empty() {
-            self.found = Some((round.useful, now + SEARCH_EVERY));
+    fn end(&mut self, wall: WallMs, mut round: Round) {
+        if round.is_search && round.failures < FAILURES_MAX && !round.useful.is_empty() {
+            self.found = Some(([round.useful, round.failed].concat(), round.until));
         }
         let is_whole = round.problem.is_none() && !round.sensors.is_empty();
         self.incomplete = if is_whole {
@@ -144,12 +163,25 @@ impl Readings {
         if report.history.len() >= HISTORY_MAX {
             report.history.remove(0);
         }
+        report.history.reserve_exact(1);
         report.history.push((wall, digest.peaks));
     }
 
     /// The machine may show other parts now.
     pub(super) fn search_again(&mut self) {
         self.found = None;
+        if let Some(round) = &mut self.round {
+            round.until = Mono(0);
+        }
+    }
+
+    pub(super) fn sensors(&self) -> &[Sensor] {
+        &self.report.sensors
+    }
+
+    /// Whether the last round got all sensors.
+    pub(super) const fn is_whole(&self) -> bool {
+        self.digest.is_some() && self.incomplete == 0
     }
 
     pub(super) const fn digest(&self) -> Option<SensorDigest> {
@@ -161,8 +193,7 @@ impl Readings {
         let seen = self
             .digest
             .and_then(|digest| digest.worst.into_iter().max()?);
-        let is_whole = self.digest.is_some() && self.incomplete == 0;
-        seen.max(recorded.filter(|_| !is_whole && self.incomplete < INCOMPLETE_MAX))
+        seen.max(recorded.filter(|_| !self.is_whole() && self.incomplete < INCOMPLETE_MAX))
     }
 
     pub(super) fn report(&self) -> SensorReport {
@@ -176,6 +207,48 @@ impl Readings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::machine::SensorKind;
+    use std::time::Duration;
+
+    #[test]
+    fn after_a_search_sensors_are_read_in_batches_although_a_source_fails() {
+        let mut readings = Readings::default();
+        let sensor = Sensor {
+            kind: SensorKind::Fan,
+            name: "Fan".into(),
+            id: None,
+            measure: None,
+            health: Some(Health::Ok),
+        };
+        let mut calls = |is_repaired: bool| {
+            readings.begin(Mono(0), Mono(1));
+            let mut calls = 0;
+            while let Some(source) = readings.source() {
+                let mut part = SensorPart::default();
+                let described = |number: u8| SensorSource::Described(vec![[number].into()]);
+                match source {
+                    SensorSource::All => part
+                        .more
+                        .extend((0..20).map(described).chain([SensorSource::Record(1)])),
+                    SensorSource::Described(all) => part.sensors = vec![sensor.clone(); all.len()],
+                    _ => part.more.extend(is_repaired.then(|| described(20))),
+                }
+                let error = BmcError::Declined {
+                    bmc: "".into(),
+                    operation: "",
+                    reason: "".into(),
+                };
+                let told = (part != SensorPart::default()).then_some(part);
+                readings.hear(WallMs(0), told.ok_or(error.into()));
+                calls += 1;
+            }
+            (calls, readings.sensors().len())
+        };
+        assert_eq!(
+            [false, false, true, true, true].map(&mut calls),
+            [(22, 20), (4, 20), (4, 20), (23, 21), (3, 21)]
+        );
+    }
 
     #[test]
     fn a_round_goes_on_past_unreadable_sources_and_ends_at_a_silent_bmc() {
@@ -193,12 +266,12 @@ mod tests {
         };
         for (error, wanted) in [(garbled, 20), (silent, FAILURES_MAX)] {
             let mut readings = Readings::default();
-            readings.begin(Mono(0));
+            readings.begin(Mono(0), Mono(1));
             let (sensors, more) = (Vec::new(), (0..20).map(SensorSource::Record).collect());
-            readings.hear(Mono(0), WallMs(0), Ok(SensorPart { sensors, more }));
+            readings.hear(WallMs(0), Ok(SensorPart { sensors, more }));
             let mut asked = 0;
             while readings.source().is_some() {
-                readings.hear(Mono(0), WallMs(0), Err(error.clone().into()));
+                readings.hear(WallMs(0), Err(error.clone().into()));
                 asked += 1;
             }
             assert_eq!(asked, wanted);

@@ -98,6 +98,21 @@ pub(crate) fn health(
     })
 }
 
+/// What is left of a critical entry in the event log of the BMC.
+pub(crate) fn log_alarm(
+    old: &NodeRecord,
+    new: &NodeRecord,
+    host: &str,
+    at: WallMs,
+    serial: u64,
+) -> Option<Object> {
+    let alarm = new.log_alarm.as_ref()?;
+    (alarm.is_open && old.log_alarm != new.log_alarm).then(|| {
+        let event = format!("The BMC has logged a critical event: {}", alarm.text);
+        row(old, new, host, at, serial, "ERROR", &event)
+    })
+}
+
 fn row(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -114,7 +129,7 @@ fn row(
     let body = json!({
         "severity": severity,
         "event": event,
-        "event_type": if old.fault == new.fault && old.health() == new.health() {
+        "event_type": if old.fault == new.fault && old.health() == new.health() && old.log_alarm == new.log_alarm {
             event_type(old.provision_state)
         } else {
             MONITORING

@@ -261,6 +261,11 @@ impl BmcState {
         }
     }
 
+    /// The BMC answered in a session, so the next call is not charged the packets of a login.
+    pub(super) const fn used_session(&mut self, now: Mono) {
+        self.answered_at = stamp(now);
+    }
+
     /// The BMC said something. Returns the round trip over its best one in thousandths, if one is known, both as if nothing
     /// came sooner than [`QUICK`].
     pub(super) fn answered(&mut self, rtt: Option<Duration>, now: Mono) -> Option<u64> {

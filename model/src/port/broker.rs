@@ -1,6 +1,10 @@
 //! The message broker, which takes notifications. Implemented by `baton-compute`.
 
 use super::BoxFuture;
+use crate::ids::WallMs;
+use crate::machine::Sensor;
+use crate::node::record::NodeRecord;
+use std::sync::Arc;
 
 /// One message.
 #[derive(Clone, Debug)]
@@ -16,4 +20,10 @@ pub trait Broker: Send {
     /// Connects if necessary, and publishes these in their order, within a bounded time. Returns how many of them the broker has
     /// rejected; it has taken the others. After an error, which is a text for operators, any of them may have arrived.
     fn publish<'a>(&'a mut self, batch: &'a [Message]) -> BoxFuture<'a, Result<usize, String>>;
+}
+
+/// Makes notifications of periodic sensor readings. Implemented by `baton-api`.
+pub trait SensorSink: Send + Sync {
+    /// These sensors of a node were read at this time. It never waits.
+    fn sensed(&self, node: &Arc<NodeRecord>, at: WallMs, sensors: &[Sensor]);
 }

@@ -4,7 +4,7 @@
 use super::BoxFuture;
 use crate::freshness::FreshnessReport;
 use crate::ids::{ConductorId, NodeId};
-use crate::machine::SensorDigest;
+use crate::machine::{SensorCounts, SensorDigest};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -78,6 +78,9 @@ pub trait PowerReports: Send + Sync {
 
     /// The last readings of each node owned here whose sensors are read periodically.
     fn sensors(&self) -> Vec<SensorDigest>;
+
+    /// What reads of sensors have brought since this process started.
+    fn sensor_counts(&self) -> SensorCounts;
 
     /// The reports of all conductors that are not down, each with so many rows. One that does not answer within some seconds
     /// tells why.

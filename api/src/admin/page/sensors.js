@@ -1,8 +1,8 @@
-// The sensors of one machine: what is not well, the highest values over time, and all readings by kind.
+// The sensors of one machine: what is not well, the highest values over time, and all readings by kind. Then its event log.
 
-import { count, drawer, el, section, since, span, tag } from './draw.js';
+import { count, drawer, el, section, since, span, table, tag } from './draw.js';
 
-const KINDS = { system: 'System', temperature: 'Temperatures', fan: 'Fans', power: 'Power', disk: 'Disks', memory: 'Memory' };
+const KINDS = { system: 'System', temperature: 'Temperatures', fan: 'Fans', power: 'Power', disk: 'Disks', memory: 'Memory', voltage: 'Voltages' };
 const HIGHEST = { temperature: 'Highest temperature', fan: 'Fastest fan', power: 'Highest power reading' };
 const TONES = { Warning: 'warn', Critical: 'bad' };
 /** A kind with more readings is folded until somebody opens it. */
@@ -10,7 +10,7 @@ const OPEN_MAX = 8;
 
 export const healthTag = (health) => tag(health, TONES[health]);
 
-const amount = (value, unit) => `${count(Math.round(value * 10) / 10)} ${unit}`;
+const amount = (value, unit) => `${count(value.toFixed(unit === 'V' ? 2 : 1))} ${unit}`;
 
 const shape = (name, attributes, ...children) => {
   const made = document.createElementNS('http://www.w3.org/2000/svg', name);
@@ -34,19 +34,35 @@ const trend = ({ kind, unit, points }) => {
 const reading = ({ name, value, unit, health }) => el('li', {}, el('span', {}, name),
   value !== null && el('b', {}, amount(value, unit)), (value === null || health in TONES) && healthTag(health));
 
+const events = ({ total, problem, entries }) => [
+  problem && el('p', { class: 'none' }, problem),
+  total !== null && table([['Clock of the BMC'], ['Severity'], ['Event', 'wrap']], entries.map(({ at, severity, message }) =>
+    [at ? el('time', { datetime: at }, new Date(at).toLocaleString()) : '–', healthTag(severity), message]), 'The log is empty.'),
+].filter(Boolean);
+
 export const sensors = () => {
   const [note, problem, content] = [el('span', {}), el('p', { class: 'none' }), el('div', {})];
-  const draw = drawer();
+  const [extent, entries] = [el('span', {}), el('div', {})];
+  const log = section('Event log', extent, entries);
+  const root = document.createDocumentFragment();
+  root.append(section('Sensors', note, problem, content), log);
+  const [draw, drawLog] = [drawer(), drawer()];
   const opened = new Map();
   const group = (kind, all) => all.length > 0 && el('details',
     { open: opened.get(kind) ?? all.length <= OPEN_MAX, ontoggle: (event) => opened.set(kind, event.target.open) },
     el('summary', {}, KINDS[kind], el('span', { class: 'sub' }, count(all.length))), el('ul', { class: 'readings' }, all.map(reading)));
   return {
-    root: section('Sensors', note, problem, content),
+    root,
     show(told) {
       note.textContent = [told.read_at && `read ${since(told.read_at)} ago`, told.reading && 'reading…'].filter(Boolean).join(', ');
       problem.textContent = told.problem ?? '';
       problem.hidden = !told.problem;
+      drawLog(told.log, () => {
+        const shown = told.log.entries.length;
+        extent.textContent = told.log.total > shown ? `the newest ${shown} of ${count(told.log.total)}` : '';
+        entries.replaceChildren(...events(told.log));
+        log.hidden = !entries.hasChildNodes();
+      });
       const bad = told.sensors.filter((one) => one.health in TONES);
       draw([told.sensors, told.highest], () => content.replaceChildren(...(told.sensors.length === 0 ? [] : [
         el('div', { class: 'sensors', hidden: bad.length === 0 }, el('ul', { class: 'readings', 'aria-label': 'Not OK' }, bad.map(reading))),

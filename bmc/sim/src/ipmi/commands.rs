@@ -1,7 +1,7 @@
 //! What a simulated BMC answers to IPMI commands: the few that work outside of a session, and those inside one.
 
 use super::session::Active;
-use super::{SUITES, sensors};
+use super::{SUITES, event_log, sensors};
 use crate::core::Core;
 use crate::fault::Part;
 use crate::journal::{Origin, Outcome, Via};
@@ -137,7 +137,9 @@ pub(super) fn inside(
             _other => {}
         }
     }
-    if let Some(data) = sensors::answer(core, now, request) {
+    if let Some(data) =
+        sensors::answer(core, now, request).or_else(|| event_log::answer(core, request))
+    {
         return Answer::data_of(&data);
     }
     if request.netfn == NetFn::APP && RESETS.contains(&request.command) {

@@ -7,6 +7,7 @@
 
 mod commands;
 mod console;
+mod event_log;
 mod open;
 mod sensors;
 mod session;

@@ -71,6 +71,7 @@ fn record(id: u8) -> Option<Vec<u8>> {
             Unit::Celsius => [0x01, 1],
             Unit::Rpm | Unit::Percent => [0x04, 18],
             Unit::Watts => [0x0B, 6],
+            Unit::Volts => [0x02, 4],
         };
         [bytes[3], bytes[13], bytes[24]] = [FULL, THRESHOLD, gauge.step];
         gauge.name

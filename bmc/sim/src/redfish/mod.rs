@@ -7,6 +7,7 @@
 mod attributes;
 mod bios;
 pub mod boot;
+mod event_log;
 pub mod extras;
 pub(crate) mod firmware;
 pub mod habits;
@@ -201,6 +202,7 @@ impl RedfishFace {
             {
                 parts::answer(core, request, place, (one, two, last))
             }
+            ((_, _, Some("LogServices")), _) => event_log::answer(core, request, rest),
             (("EventService", one, two), (None, None)) => self.extras.events(request, (one, two)),
             (("Managers", Some(id), Some("VirtualMedia")), (one, two)) if id == person.manager => {
                 self.media.answer(core, now, request, [one, two, last])

@@ -72,6 +72,10 @@ pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value
         "VirtualMedia": {"@odata.id": format!("{prefix}{ROOT}/Managers/{}/VirtualMedia", p.manager)},
         "Links": {"ManagerForServers": [{"@odata.id": format!("{prefix}{ROOT}/Systems/{}", p.system)}]},
     });
+    if p.logs_at_manager() {
+        shown["LogServices"] =
+            json!({"@odata.id": format!("{prefix}{ROOT}/Managers/{}/LogServices", p.manager)});
+    }
     if p.habits.media_boot == MediaBoot::Attribute {
         let set = json!({"@odata.id": attributes::path(core, prefix)});
         shown["Links"]["Oem"] = json!({"Dell": {"DellAttributes": [set]}});

@@ -300,6 +300,13 @@ fn write_system(
             p.system
         )?;
     }
+    if !p.logs_at_manager() {
+        write!(
+            out,
+            r#","LogServices":{{"@odata.id":"{prefix}{ROOT}/Systems/{}/LogServices"}}"#,
+            p.system
+        )?;
+    }
     write!(out, r#","IndicatorLED":"{}""#, boot.led)?;
     out.push_str(r##","ProcessorSummary":{"Count":2},"Actions":{"#ComputerSystem.Reset":{"##);
     write!(

@@ -9,7 +9,6 @@ use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::{Answer, BmcCommand, BmcError, BmcSession, Call, PowerRead};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 impl IpmiClient {
     /// Makes one call.
@@ -41,13 +40,15 @@ impl IpmiClient {
             Call::Identify => self.identify(target, budget).await.map(Answer::Identity),
             Call::ReadBoot => self.boot_state(target, budget).await.map(Answer::Boot),
             Call::ReadSensors(source) => {
-                let call = SensorCall {
-                    client: self,
-                    target,
-                    deadline: Instant::now() + budget,
-                };
+                let call = SensorCall::new(self, target, budget);
                 // Boxed: every read of the power state would carry its size.
                 Box::pin(call.read(source)).await.map(Answer::SensorPart)
+            }
+            Call::ReadLog(source) => {
+                let call = SensorCall::new(self, target, budget);
+                Ok(Answer::LogPart(Box::new(
+                    Box::pin(call.read_log(source)).await?,
+                )))
             }
             Call::ReadFirmware
             | Call::ReadInventory
@@ -102,6 +103,9 @@ impl IpmiClient {
             }
             BmcCommand::SetBootDevice(order) => {
                 return self.boot_from(target, *order, session, budget).await;
+            }
+            BmcCommand::ClearLog => {
+                return Box::pin(SensorCall::new(self, target, budget).clear_log(session)).await;
             }
             BmcCommand::ResetBmc { warm: true } => RawCommand::WARM_RESET,
             BmcCommand::ResetBmc { warm: false } => RawCommand::COLD_RESET,

@@ -6,6 +6,7 @@
 
 mod calls;
 mod console;
+mod event_log;
 mod lru;
 mod resolve;
 mod sensors;

@@ -1,4 +1,4 @@
-//! Sensors over IPMI: one call fetches one sensor data record, or reads the sensor of one.
+//! Sensors over IPMI: one call fetches one sensor data record, or reads the sensors of a few.
 
 use super::IpmiClient;
 use crate::ipmi::session::{Job, Reply, refusal::Refusal};
@@ -11,23 +11,36 @@ use crate::ipmi::wire::sensor::{
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::{BmcError, SensorPart, SensorSource};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Bytes of a record that are asked for at once. They fit into the smallest message that a BMC must handle (§6.14).
 const PIECE_BYTES: u8 = 16;
 
-/// One call for sensors.
+/// One call for sensors or the event log.
 pub(super) struct SensorCall<'a> {
-    pub(super) client: &'a IpmiClient,
+    client: &'a IpmiClient,
     pub(super) target: &'a Arc<IpmiTarget>,
-    pub(super) deadline: Instant,
+    deadline: Instant,
 }
 
-impl SensorCall<'_> {
+impl<'a> SensorCall<'a> {
+    pub(super) fn new(
+        client: &'a IpmiClient,
+        target: &'a Arc<IpmiTarget>,
+        budget: Duration,
+    ) -> Self {
+        Self {
+            client,
+            target,
+            deadline: Instant::now() + budget,
+        }
+    }
+
     /// What one source tells.
     pub(super) async fn read(&self, source: &SensorSource) -> Result<SensorPart, BmcError> {
         let id = match source {
-            SensorSource::Described(record) => return self.reading(record).await,
+            SensorSource::Described(records) => return self.readings(records).await,
             SensorSource::Record(id) => *id,
             SensorSource::All | SensorSource::Resource(_) => 0,
         };
@@ -38,16 +51,19 @@ impl SensorCall<'_> {
         };
         let mut part = SensorPart::default();
         if SensorRecord::decode(&record).is_some() {
-            part.more.push(SensorSource::Described(record.into()));
+            part.more.push(SensorSource::Described(vec![record.into()]));
         }
         part.more
             .extend((next != NO_RECORD).then_some(SensorSource::Record(next)));
         Ok(part)
     }
 
-    async fn reading(&self, record: &[u8]) -> Result<SensorPart, BmcError> {
+    async fn readings(&self, records: &[Box<[u8]>]) -> Result<SensorPart, BmcError> {
         let mut part = SensorPart::default();
-        if let Some(record) = SensorRecord::decode(record) {
+        for record in records {
+            let Some(record) = SensorRecord::decode(record) else {
+                continue;
+            };
             let reading = self
                 .ask(job(NetFn::SENSOR, GET_READING, [record.number]))
                 .await;
@@ -88,18 +104,18 @@ impl SensorCall<'_> {
         }
     }
 
-    async fn ask(&self, job: Job) -> Result<Reply, BmcError> {
+    pub(super) async fn ask(&self, job: Job) -> Result<Reply, BmcError> {
         let rest = self.deadline.saturating_duration_since(Instant::now());
         self.client.run(self.target, job, rest).await
     }
 }
 
-fn job<const N: usize>(netfn: NetFn, number: u8, data: [u8; N]) -> Job {
+pub(super) fn job<const N: usize>(netfn: NetFn, number: u8, data: [u8; N]) -> Job {
     Job::Sensors(RawCommand::new(netfn, number, data))
 }
 
 /// No bytes for what a BMC need not have: reservations, or the sensor of an empty slot.
-fn or_nothing(told: Result<Reply, BmcError>) -> Result<Reply, BmcError> {
+pub(super) fn or_nothing(told: Result<Reply, BmcError>) -> Result<Reply, BmcError> {
     match told {
         Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(Reply::default()),
         told => told,

@@ -14,6 +14,7 @@ pub mod code;
 pub mod command;
 pub mod console;
 pub mod crypto;
+pub mod event;
 pub mod message;
 pub mod packet;
 pub mod rakp;

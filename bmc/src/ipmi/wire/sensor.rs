@@ -1,7 +1,7 @@
 //! Sensor data records (§43.1, §43.2), and what a reading means by its record (§35.14, §36.3).
 
 use super::message::BMC_ADDRESS;
-use baton_model::machine::{Health, Measure, Sensor, SensorKind, Unit};
+use baton_model::machine::{Health, Measure, Sensor, SensorId, SensorKind, Unit};
 
 /// Get Sensor Reading (§35.14), of the network function for sensors.
 pub const GET_READING: u8 = 0x2D;
@@ -30,6 +30,7 @@ pub struct SensorRecord<'a> {
     bytes: &'a [u8],
     /// The number by which it is read.
     pub number: u8,
+    sensor_type: u8,
     kind: SensorKind,
     unit: Option<Unit>,
     name: &'a [u8],
@@ -65,6 +66,7 @@ impl<'a> SensorRecord<'a> {
         // Table 43-15. A percentage has no base unit.
         let unit = match (bytes.get(20)? & 1, bytes.get(21)?) {
             (0, 1) => Some(Unit::Celsius),
+            (0, 4) => Some(Unit::Volts),
             (0, 6) => Some(Unit::Watts),
             (0, 18) => Some(Unit::Rpm),
             (1, _) if sensor_type == 0x04 => Some(Unit::Percent),
@@ -87,6 +89,7 @@ impl<'a> SensorRecord<'a> {
         (owner == BMC_ADDRESS && lun & 3 == 0).then(|| Self {
             bytes,
             number,
+            sensor_type,
             kind,
             unit: unit.filter(|_| layout == FULL),
             name: name.get(..usize::from(length & 0x1F)).unwrap_or(name),
@@ -109,6 +112,10 @@ impl<'a> SensorRecord<'a> {
         Sensor {
             kind: self.kind,
             name: name.trim().into(),
+            id: Some(SensorId::Ipmi {
+                number: self.number,
+                sensor_type: self.sensor_type,
+            }),
             measure,
             health,
         }

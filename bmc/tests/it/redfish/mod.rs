@@ -5,6 +5,7 @@ mod boot;
 mod broken;
 mod commands;
 mod conformance;
+mod event_log;
 mod fake;
 mod jobs;
 mod login;

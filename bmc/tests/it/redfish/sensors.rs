@@ -7,7 +7,7 @@ use crate::sensors::walk;
 use baton_model::machine::{Answer, Call, Health, PowerReading, Sensor};
 use serde_json::{Value, json};
 
-fn link(path: &str) -> Value {
+pub(super) fn link(path: &str) -> Value {
     json!({"@odata.id": format!("/redfish/v1/{path}")})
 }
 
@@ -64,6 +64,7 @@ async fn thermal_and_power_are_preferred_and_empty_slots_are_left_out() {
         },
         "Power": {
             "PowerControl": [{"PowerConsumedWatts": 100, "Status": {"State": "Disabled", "Health": "Critical"}}],
+            "Voltages": [{"Name": "12V", "ReadingVolts": 12.06}],
             "PowerSupplies": [
                 {"Name": "PSU", "Status": {"State": "UnavailableOffline", "Health": "Critical"}},
                 {"Name": "PSU", "PowerInputWatts": null, "LastPowerOutputWatts": 90},
@@ -75,6 +76,7 @@ async fn thermal_and_power_are_preferred_and_empty_slots_are_left_out() {
         "Consumption: 100 W -",
         "PSU 1: Critical",
         "PSU 2: 90 W -",
+        "12V: 12.06 V -",
         "Inlet: 21.5 °C -",
         "Fan: 31 % OK",
     ];

@@ -49,6 +49,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::ReadTask(_)
         | Call::ReadStorage
         | Call::ReadSensors(_)
+        | Call::ReadLog(_)
         | Call::Send { .. }
         | Call::EndSession(_)
         | Call::Agent(_) => Err(boot::unsupported(node, call.operation())),
@@ -74,7 +75,7 @@ impl NodeCore {
         } else {
             match check(&self.record, &call) {
                 Ok(()) if matches!(call, Call::ReadSensors(_)) => {
-                    let report = Box::new(self.look_at_sensors(context.now));
+                    let report = Box::new(self.look_at_sensors(context));
                     Ok(NodeAnswer::Machine(Box::new(Answer::Sensors(report))))
                 }
                 Ok(()) => {

@@ -1,4 +1,4 @@
-//! When sensors are read, and what the node's `health` is.
+//! When sensors and the event log are read, and what the node's `health` is.
 //!
 //! Sensors are read beside the phases of the core. What becomes of these calls changes nothing that power sync or work decide by.
 
@@ -7,8 +7,12 @@ use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::hardware::PowerDriver;
 use crate::ids::Ticket;
-use crate::machine::{Answer, BmcError, Call, Health, SensorDigest, SensorPart, SensorReport};
+use crate::machine::{
+    Answer, BmcCommand, BmcError, Call, Health, LogPart, Sensor, SensorCounts, SensorDigest,
+    SensorPart, SensorReport,
+};
 use crate::node::edit::NodeEdit;
+use crate::node::event_log::EventLog;
 use crate::node::kept::Kept;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
@@ -20,11 +24,18 @@ use std::time::Duration;
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 /// Readings that nothing renews are dropped after this time, so that a look at each machine does not cost memory for ever.
 const KEEP_FOR: Duration = Duration::from_secs(3600);
+/// A disk that is plugged in is seen after this time, or up to twice that: a search takes many requests, and those of a fleet must not
+/// fall into the same minute.
+const SEARCH_EVERY_MS: u64 = 3_600_000;
 
 /// The sensors of a machine that somebody has looked at, or that are read periodically.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sensing {
     readings: Readings,
+    /// It is read after the sensors.
+    log: EventLog,
+    /// Whether the running round is a periodic one.
+    is_periodic: bool,
     /// The call that is under way, and since when.
     asked: Option<(Ticket, Mono)>,
     /// When the last call ended.
@@ -41,6 +52,14 @@ impl NodeCore {
     pub fn sensor_digest(&self) -> Option<SensorDigest> {
         let sensing = self.sensing.as_ref().filter(|one| one.due.is_some())?;
         sensing.readings.digest()
+    }
+
+    /// The last readings.
+    #[must_use]
+    pub fn sensors(&self) -> &[Sensor] {
+        self.sensing
+            .as_ref()
+            .map_or(&[], |one| one.readings.sensors())
     }
 
     /// The time between periodic reads, if this node has them.
@@ -68,13 +87,14 @@ impl NodeCore {
     }
 
     /// What is known, for somebody who looks at the machine. Old readings are renewed.
-    pub(super) fn look_at_sensors(&mut self, now: Mono) -> SensorReport {
-        let pause = self.sensor_pause();
+    pub(super) fn look_at_sensors(&mut self, context: Context<'_>) -> SensorReport {
+        let (now, pause) = (context.now, self.sensor_pause());
         let sensing = self.sensing.get_or_insert_default();
         if pause.is_none() && sensing.heard.is_none_or(|at| now.since(at) >= LOOK_EVERY) {
-            sensing.readings.begin(now);
+            sensing.begin(context);
         }
         let mut report = sensing.readings.report();
+        (report.is_reading, report.log) = (sensing.is_reading(), sensing.log.report.clone());
         if let Some(pause) = pause {
             (report.is_reading, report.problem) = (false, Some(pause.into()));
         }
@@ -87,7 +107,7 @@ impl NodeCore {
         if interval.is_none() {
             let sensing = self.sensing.as_ref()?;
             let is_old = sensing.heard.is_none_or(|at| now.since(at) >= KEEP_FOR);
-            if is_old && sensing.readings.source().is_none() {
+            if is_old && !sensing.is_reading() {
                 self.sensing = None;
                 return None;
             }
@@ -96,9 +116,15 @@ impl NodeCore {
         let sensing = self.sensing.get_or_insert_default();
         sensing.due = interval.map(|interval| match sensing.due {
             Some(due) if due > now => due.min(now + interval),
-            Some(_) => {
-                sensing.readings.begin(now);
-                now + interval
+            Some(due) => {
+                sensing.begin(context);
+                sensing.is_periodic = true;
+                // A late timer does not make the interval longer.
+                if due + interval > now {
+                    due + interval
+                } else {
+                    now + interval
+                }
             }
             // The first rounds of a fleet spread over one interval.
             None => {
@@ -109,8 +135,10 @@ impl NodeCore {
         let is_free = sensing
             .asked
             .is_none_or(|(_, at)| now.since(at) >= READ_LOST_AFTER);
-        if let Some(source) = sensing.readings.source().filter(|_| may_ask && is_free) {
-            let call = Call::ReadSensors(source.clone());
+        if may_ask
+            && is_free
+            && let Some(call) = sensing.call()
+        {
             sensing.asked = Some((self.contact.call(call, Priority::Sensors, out), now));
         }
         sensing.due
@@ -124,11 +152,22 @@ impl NodeCore {
 
     /// What a changed record means for the readings.
     pub(super) fn note_for_sensors(&mut self, old: &NodeRecord) {
+        let sent = old.intent.as_ref().and_then(|intent| intent.write.as_ref());
+        if sent.is_some_and(|write| write.command == BmcCommand::ClearLog) {
+            // A round follows the work, also if nobody looks. It finds the log empty, which ends its alarm.
+            let sensing = self.sensing.get_or_insert_default();
+            (sensing.log, sensing.asked) = (EventLog::anew(), None);
+            sensing.readings.begin(Mono(0), Mono(0));
+        }
         let (node, Some(sensing)) = (&self.record, &mut self.sensing) else {
             return;
         };
         sensing.is_refused &= old.login_reason == node.login_reason;
-        if old.power_state != node.power_state || old.health() != node.health() {
+        // Redfish names memory modules only while one of them is not well. The records of IPMI do not depend on health.
+        let shows_others = old.health() != node.health()
+            && old.health().max(node.health()) > Some(Health::Ok)
+            && PowerDriver::of(node) == PowerDriver::Redfish;
+        if old.power_state != node.power_state || shows_others {
             sensing.readings.search_again();
         }
     }
@@ -157,16 +196,69 @@ impl NodeCore {
             NodeChange::Edit(NodeEdit::Keep(field))
         })
     }
+
+    /// The change that tells operators of a critical entry in the event log, or ends that. Only power sync asks.
+    pub(super) fn log_news(&self, context: Context<'_>) -> Option<NodeChange> {
+        let unread = EventLog::default();
+        let sensing = self
+            .sensing
+            .as_ref()
+            .filter(|_| context.knobs.health && context.level >= 2);
+        let log = sensing.map_or(&unread, |one| &one.log);
+        let alarm = log.alarm(self.record.log_alarm.as_deref(), context.wall)?;
+        Some(NodeChange::LogAlarm(Box::new(alarm)))
+    }
 }
 
 impl Sensing {
-    pub(super) fn hear(&mut self, context: Context<'_>, result: Result<Answer, ReadError>) {
+    fn is_reading(&self) -> bool {
+        self.readings.source().is_some() || self.log.source().is_some()
+    }
+
+    /// Begins a round, unless one is under way.
+    fn begin(&mut self, context: Context<'_>) {
+        if !self.is_reading() {
+            let pause =
+                Duration::from_millis(SEARCH_EVERY_MS + context.chance[0] % SEARCH_EVERY_MS);
+            self.readings.begin(context.now, context.now + pause);
+            self.log.begin(context.now, context.now + pause);
+        }
+    }
+
+    /// The next call of the round.
+    fn call(&self) -> Option<Call> {
+        let sensors = self.readings.source().cloned().map(Call::ReadSensors);
+        sensors.or_else(|| Some(Call::ReadLog(Box::new(self.log.source()?.clone()))))
+    }
+
+    pub(super) fn hear(
+        &mut self,
+        context: Context<'_>,
+        result: Result<Answer, ReadError>,
+        out: &mut Vec<Effect>,
+    ) {
         (self.asked, self.heard) = (None, Some(context.now));
         self.is_refused = matches!(result, Err(ReadError::Bmc(BmcError::Refused { .. })));
-        let told = result.map(|answer| match answer {
-            Answer::SensorPart(part) => part,
-            _ => SensorPart::default(),
-        });
-        self.readings.hear(context.now, context.wall, told);
+        let mut counts = SensorCounts::default();
+        if self.readings.source().is_some() {
+            let told = result.map(|answer| match answer {
+                Answer::SensorPart(part) => part,
+                _ => SensorPart::default(),
+            });
+            self.readings.hear(context.wall, told);
+        } else {
+            let told = result.map(|answer| match answer {
+                Answer::LogPart(part) => *part,
+                _ => LogPart::default(),
+            });
+            counts.entries = self.log.hear(context.wall, told, self.readings.sensors());
+        }
+        if !self.is_reading() {
+            counts.complete = self.readings.is_whole().into();
+            counts.incomplete = 1 - counts.complete;
+            let is_to_send =
+                std::mem::take(&mut self.is_periodic) && self.readings.digest().is_some();
+            out.push(Effect::Sensed { counts, is_to_send });
+        }
     }
 }

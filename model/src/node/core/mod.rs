@@ -329,7 +329,7 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         if let Some(sensing) = self.sensing_for(ticket) {
-            sensing.hear(context, result);
+            sensing.hear(context, result, out);
             return;
         }
         if self.is_inquired(ticket) {

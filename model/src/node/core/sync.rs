@@ -183,6 +183,7 @@ impl NodeCore {
         self.confirmed = Some((context.now, context.wall));
         self.failures = 0;
         let mut changes = Vec::from_iter(self.health_news(context));
+        changes.extend(self.log_news(context));
         // Ironic clears any `last_error` here. A failed state keeps the reason for its failure, and nobody could read one
         // that stood for a moment only: a power action often fails, or loses its lock, just before a scheduled read.
         let stale_error = self.record.last_error.is_some()

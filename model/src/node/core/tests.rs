@@ -164,6 +164,7 @@ impl World {
             relative_flashes: false,
             parent: None,
             usual_boot: None,
+            level: crate::level::FIRST,
             written: &[],
             knobs: &knobs,
             host: "one",
@@ -258,6 +259,7 @@ impl World {
             ),
             parent: crate::node::relatives::Parent::of(&self.state, self.record()),
             usual_boot: self.usual_boot,
+            level: self.state.level(),
             written: Vec::leak(self.written()),
             knobs: Box::leak(Box::new(self.knobs.clone())),
             host: "one",
@@ -455,6 +457,7 @@ impl World {
                     })
                 })
             }
+            Call::ReadLog(_) => Ok(self.hardware.log()),
             Call::ReadSensors(source) => self.hardware.answer(&source),
             Call::Identify => {
                 self.identified += 1;
@@ -556,6 +559,7 @@ impl World {
                     Effect::WakeAt(at) => self.wake = at,
                     Effect::Note(note) => self.notes.push(note),
                     Effect::ForgetBmc => {}
+                    Effect::Sensed { counts, .. } => self.hardware.counts += counts,
                 }
             }
         }

@@ -79,6 +79,15 @@ const fn fixed(step: &'static str, flows: &'static [Flow], jobs: &'static [Job])
     job("management", step, flows, JobStep::Fixed(jobs))
 }
 
+/// The step that clears the event log, of this management interface.
+const fn clear_log(of: &'static str) -> Known {
+    Known {
+        of,
+        kind: Kind::ClearLog,
+        ..fake("management", "clear_event_log", &[Flow::Clean], 0)
+    }
+}
+
 /// A step of a deployment that writes an image.
 const fn direct(step: &'static str, priority: u64, kind: Kind) -> Known {
     Known {
@@ -147,6 +156,8 @@ pub(super) const ALL: &[Known] = &[
         &[Job::ResetKeys],
     ),
     fixed("clear_secure_boot_keys", NOT_SERVICE, &[Job::ClearKeys]),
+    clear_log("redfish"),
+    clear_log("ipmitool"),
     // Ironic `drac/management.py`.
     fixed("reset_idrac", &[Flow::Clean], &[Job::RestartBmc]),
     fixed("clear_job_queue", &[Flow::Clean], &[Job::ClearJobQueue]),
@@ -174,11 +185,11 @@ fn find(node: &NodeRecord, step: &Value) -> Option<&'static Known> {
 /// Whether a step with the name of a job means the step of the deploy agent. Most Redfish nodes have the RAID interface `redfish`
 /// without anybody's choice, and what deletes their software RAID in automated cleaning must not delete their hardware RAID.
 fn is_left_to_agent(node: &NodeRecord, kind: Kind, step: &Value) -> bool {
-    let Kind::Jobs(kind) = kind else {
-        return false;
-    };
     let is_automated = Flow::of(node.provision_state) == Some(Flow::Clean)
         && node.target_provision_state != Some(ProvisionState::Manageable);
+    let Kind::Jobs(kind) = kind else {
+        return is_automated && kind == Kind::ClearLog;
+    };
     let has_begun = step.get(jobs::KEY).is_some();
     is_automated || kind == JobStep::Raid && !has_begun && layout::is_software(node, step)
 }
@@ -312,6 +323,7 @@ pub(crate) fn fake_failure(node: &NodeRecord, step: &Value) -> Option<String> {
             | Kind::Instant
             | Kind::Asynchronous
             | Kind::Jobs(_)
+            | Kind::ClearLog
             | Kind::Bios(_),
         )
         | None => word(step, "interface"),

@@ -77,6 +77,8 @@ pub enum Kind {
     Bios(BiosChange),
     /// Has the BMC carry out jobs.
     Jobs(JobStep),
+    /// Clears the event log of the BMC.
+    ClearLog,
     /// Boots the ramdisk with the deploy agent.
     Ramdisk,
     /// Boots the medium or the volume that the instance consists of, now and from now on.
@@ -102,6 +104,7 @@ impl Kind {
             Self::Power(PowerRequest::On | PowerRequest::Off | PowerRequest::SoftOff)
             // Their owners know a request that they have had.
             | Self::Children(_)
+            | Self::ClearLog
             | Self::Hold
             | Self::Wait(_)
             // Settings that are there already are not told again, and a reset changes nothing the second time.

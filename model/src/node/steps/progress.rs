@@ -228,6 +228,7 @@ pub fn after_takeover(node: &NodeRecord, flow: Flow) -> Resume {
             | Kind::EndRamdisk
             | Kind::Bios(_)
             | Kind::Jobs(_)
+            | Kind::ClearLog
             | Kind::Asynchronous
             | Kind::Hold
             | Kind::Wait(_)

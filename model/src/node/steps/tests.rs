@@ -44,6 +44,21 @@ fn map(value: Value) -> Map<String, Value> {
 }
 
 #[test]
+fn only_manual_cleaning_clears_the_event_log() {
+    let mut node = node();
+    node.interfaces.management = "ipmitool".into();
+    node.provision_state = ProvisionState::Cleaning;
+    let step = json!({"interface": "management", "step": "clear_event_log"});
+    for (target, wanted) in [
+        (ProvisionState::Manageable, Some(Kind::ClearLog)),
+        (ProvisionState::Available, None),
+    ] {
+        node.target_provision_state = Some(target);
+        assert_eq!(kind(&node, Flow::Clean, &step), wanted);
+    }
+}
+
+#[test]
 fn deployments_merge_templates_and_wishes_by_priority() {
     let node = node();
     let step = |interface: &str, step: &str, priority: u64| json!({"interface": interface, "step": step, "args": {}, "priority": priority});

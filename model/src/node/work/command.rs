@@ -57,6 +57,7 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
         BmcCommand::Power(_)
         | BmcCommand::ApplyBios(_)
         | BmcCommand::ResetBios
+        | BmcCommand::ClearLog
         | BmcCommand::Job(_) => (false, command.operation()),
     };
     if can {

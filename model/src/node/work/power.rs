@@ -318,6 +318,7 @@ mod tests {
                 relative_flashes: false,
                 parent: None,
                 usual_boot: None,
+                level: crate::level::LEVEL,
                 written: &[],
                 knobs: &knobs,
                 host: "one",

@@ -385,6 +385,10 @@ impl WorkKind for Steps {
                 )])
             }
             Some(StepKind::Bios(change)) => Self::bios(view, change, &step),
+            Some(StepKind::ClearLog) if view.context.level < 2 => {
+                Err("it works once all conductors are upgraded".to_owned())
+            }
+            Some(StepKind::ClearLog) => Ok(vec![Step::Send(BmcCommand::ClearLog)]),
             Some(StepKind::Jobs(_)) => {
                 let next = Run::of(view, self.flow).and_then(Run::begin);
                 return next.unwrap_or_else(|| self.next(view, Vec::new()));
@@ -491,6 +495,7 @@ impl WorkKind for Steps {
                 | StepKind::FinishDisk
                 | StepKind::Children(_)
                 | StepKind::Jobs(_)
+                | StepKind::ClearLog
                 | StepKind::Hold
                 | StepKind::Wait(_)
                 | StepKind::Asynchronous,

@@ -21,6 +21,9 @@ impl<T> SyncPool<T> {
             }
             self.start(now, id, class, block, out);
         }
+        if !self.has_spare_room() && !self.eligible[Priority::Sensors.index()].is_empty() {
+            self.knee.bound_in_part();
+        }
         if !self.has_room(Lane::Healthy, false) && self.waits_for_room() {
             self.knee.bound();
         }
@@ -41,10 +44,15 @@ impl<T> SyncPool<T> {
         let found = order.iter().find_map(|class| {
             let head = self.eligible[class.index()].first()?;
             let reserve = guarding || class.is_user();
-            let is_spare = !class.is_sensors() || self.in_flight[0] * 2 < self.knee.limit();
+            let is_spare = !class.is_sensors() || self.has_spare_room();
             (is_spare && self.has_room(class.lane(), reserve)).then_some((*class, *head))
         });
         found.map(|(class, (id, block))| (class, id, block))
+    }
+
+    /// Whether half of the places are free.
+    const fn has_spare_room(&self) -> bool {
+        self.in_flight[0] * 2 < self.knee.limit()
     }
 
     pub(super) fn has_room(&self, lane: Lane, reserve: bool) -> bool {

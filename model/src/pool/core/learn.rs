@@ -38,6 +38,7 @@ impl<T> SyncPool<T> {
             Outcome::Answered if job.priority == Priority::Sensors => {
                 answered = true;
                 self.counters.answered += 1;
+                state.used_session(now);
                 self.knee.answered(now, flight.started, None);
             }
             Outcome::Failed(BmcError::Refused { .. }) if flight.outdated => {

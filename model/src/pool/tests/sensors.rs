@@ -41,3 +41,35 @@ fn sensors_open_no_breaker_and_leave_a_silent_bmc_alone() {
     let refusal = rig.refusal(job(rig.now, 1, Priority::Sensors));
     assert_eq!(refusal.last_error(), Some(&silent()));
 }
+
+#[test]
+fn the_limit_grows_until_the_sensors_of_slow_bmcs_have_room() {
+    let mut rig = Rig::new(PoolSettings::default());
+    for bmc in 1..5000 {
+        rig.submit(job(rig.now, bmc * 100, Priority::Sensors));
+    }
+    let mut most = 0;
+    for _ in 0..40 {
+        let started = rig.started();
+        most = most.max(started.len());
+        rig.pass(Duration::from_millis(300));
+        for id in started {
+            // `Rig::end` would check all 5,000 each time.
+            rig.pool
+                .finished(rig.now, id, ms(300), Outcome::Answered, &mut rig.out);
+        }
+    }
+    assert!(most > rig.pool.settings().limit_initial, "{most}");
+}
+
+#[test]
+fn only_the_first_call_for_sensors_is_charged_a_login() {
+    let mut rig = Rig::new(PoolSettings {
+        packets_per_second: 1,
+        packets_burst: 20,
+        ..PoolSettings::default()
+    });
+    for _ in 0..5 {
+        rig.ask(job(rig.now, 1, Priority::Sensors), Outcome::Answered);
+    }
+}

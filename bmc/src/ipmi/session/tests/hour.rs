@@ -167,6 +167,7 @@ impl Rig {
                     | Effect::SwitchRelatives { .. }
                     | Effect::Answer { .. }
                     | Effect::ForgetBmc
+                    | Effect::Sensed { .. }
                     | Effect::Note(_) => {}
                 }
             }
@@ -185,6 +186,7 @@ fn context(now: Mono, knobs: &Knobs) -> Context<'_> {
         relative_flashes: false,
         parent: None,
         usual_boot: None,
+        level: baton_model::level::LEVEL,
         written: &[],
         knobs,
         host: "one",

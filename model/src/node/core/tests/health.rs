@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::machine::{
-    Health, Measure, Sensor, SensorKind, SensorPart, SensorReport, SensorSource, Unit,
+    Health, LogEntry, LogPart, LogSource, Measure, Sensor, SensorCounts, SensorKind, SensorPart,
+    SensorReport, SensorSource, Unit,
 };
 use crate::node::record::Onsets;
 use crate::node::sensors::{HISTORY_MAX, SENSORS_MAX, SOURCES_MAX};
@@ -18,9 +19,30 @@ pub(super) struct Hardware {
     has_no_end: bool,
     error: Option<ReadError>,
     calls: usize,
+    entries: Vec<LogEntry>,
+    pub(super) counts: SensorCounts,
 }
 
 impl Hardware {
+    pub(super) fn log(&self) -> Answer {
+        Answer::LogPart(Box::new(LogPart {
+            changed: Some((self.entries.len() as u64, LogSource::Summary(0))),
+            entries: self.entries.clone(),
+            next: None,
+        }))
+    }
+
+    fn logs(&mut self, text: &str, at: Option<WallMs>) {
+        let mark = self.entries.len() as u64;
+        self.entries.push(LogEntry {
+            mark,
+            at,
+            severity: Health::Critical,
+            text: text.into(),
+            sensor: None,
+        });
+    }
+
     pub(super) fn answer(&mut self, source: &SensorSource) -> Result<Answer, ReadError> {
         self.calls += 1;
         self.error.clone().map_or(Ok(()), Err)?;
@@ -31,6 +53,7 @@ impl Hardware {
             part.sensors.push(Sensor {
                 kind: SensorKind::Fan,
                 name: "Fan".into(),
+                id: None,
                 measure: Measure::new(4200.0, Unit::Rpm),
                 health: self.fan,
             });
@@ -91,7 +114,10 @@ fn an_attempt_that_fails_again_does_not_change_since_when_there_is_trouble() {
 fn beside_an_older_version_only_what_it_knows_is_stored() {
     let mut world = World::new(|_| {});
     world.hardware.health = Some(Health::Critical);
+    world.hardware.logs("DIMM", Some(WallMs(0)));
+    look(&mut world);
     world.advance(MINUTE);
+    assert_eq!(world.record().log_alarm, None);
     assert_eq!(world.record().health(), Some(Health::Critical));
     assert_eq!((&world.record().onsets, world.history()), (&None, vec![]));
 }
@@ -205,4 +231,56 @@ fn a_bmc_with_endless_sensors_is_read_up_to_the_limit() {
         (SENSORS_MAX, SOURCES_MAX)
     );
     assert!(report.problem.is_some_and(|text| text.contains("at most")));
+}
+
+fn alarm(world: &World) -> Option<&str> {
+    let alarm = world.record().log_alarm.as_ref()?;
+    alarm.is_open.then_some(&*alarm.text)
+}
+
+#[test]
+fn a_new_critical_entry_is_told_once_and_needs_attention_for_a_day() {
+    let mut world = world();
+    world.knobs.sensor_interval = Some(MINUTE * 10);
+    let written = world.index;
+    world.hardware.logs("no time", None);
+    world.hardware.logs("another year", Some(WallMs(1 << 40)));
+    world.advance(MINUTE * 30);
+    assert_eq!(world.index, written);
+    // It happens while no conductor reads the log.
+    world.hardware.logs("DIMM", Some(WallMs(world.now.0)));
+    for wanted in [Some("DIMM"), Some("DIMM"), None, None] {
+        world.rebuild();
+        world.advance(MINUTE * 600);
+        assert_eq!(alarm(&world), wanted);
+    }
+    assert_eq!((world.index, world.history().len()), (written + 2, 1));
+    assert_eq!(
+        (world.record().health(), world.hardware.counts.entries),
+        (None, [0; 3])
+    );
+}
+
+#[test]
+fn a_chatty_bmc_causes_few_writes_until_its_log_is_cleared() {
+    for (texts, writes) in [(1, 1), (1000, 3)] {
+        let mut world = world();
+        world.knobs.sensor_interval = Some(MINUTE);
+        world.advance(MINUTE * 2);
+        let written = world.index;
+        for number in 0..170 {
+            world
+                .hardware
+                .logs(&format!("DIMM {}", number % texts), None);
+            world.advance(MINUTE);
+        }
+        assert_eq!(
+            (world.index, world.hardware.counts.entries),
+            (written + writes, [0, 0, 170])
+        );
+        assert_eq!(look(&mut world).log.entries.len(), 30);
+        world.hardware.entries.clear();
+        world.advance(MINUTE * 90);
+        assert_eq!((alarm(&world), world.index), (None, written + writes + 1));
+    }
 }

@@ -1,0 +1,74 @@
+//! The log service of a simulated BMC, where its vendor has it. It ignores `$top` and `$skip`.
+
+use super::ROOT;
+use super::message::{Answer, Request};
+use super::personality::Personality;
+use super::resource::{collection, only_get};
+use crate::core::Core;
+use crate::fault::Part;
+use hyper::Method;
+use serde_json::{Value, json};
+
+impl Personality {
+    /// Dell has the log under the manager, with the newest entry first.
+    pub(super) fn logs_at_manager(&self) -> bool {
+        self.vendor.starts_with("Dell")
+    }
+}
+
+/// The answer for this path below the service root.
+pub(super) fn answer(core: &mut Core, request: &Request<'_>, rest: &str) -> Answer {
+    let person = core.personality;
+    let (parent, owner, id) = match person.vendor {
+        _ if person.logs_at_manager() => ("Managers", person.manager, "Sel"),
+        "HPE" => ("Systems", person.system, "IML"),
+        "Lenovo" => ("Systems", person.system, "PlatformLog"),
+        "Supermicro" => ("Systems", person.system, "Log1"),
+        _ => ("Systems", person.system, "EventLog"),
+    };
+    let services = format!("{parent}/{owner}/LogServices");
+    let path = format!("{}{ROOT}/{services}/{id}", request.prefix);
+    match rest.strip_prefix(&format!("/{services}/{id}")) {
+        None if rest[1..] == services => only_get(request, || {
+            collection(request.prefix, "LogService", &services, id)
+        }),
+        Some("") => only_get(request, || {
+            json!({
+                    "@odata.id": path, "@odata.type": "#LogService.v1_1_3.LogService", "Id": id, "Name": "Event Log",
+                    "Entries": {"@odata.id": format!("{path}/Entries")},
+                    "Actions": {"#LogService.ClearLog": {"target": format!("{path}/Actions/LogService.ClearLog")}},
+            })
+        }),
+        Some("/Entries") => only_get(request, || entries(core, &format!("{path}/Entries"))),
+        Some("/Actions/LogService.ClearLog") if request.method == Method::POST => {
+            core.log.0.clear();
+            Answer::empty(204)
+        }
+        _ => Answer::not_found(request.path),
+    }
+}
+
+fn entries(core: &Core, path: &str) -> Value {
+    let entries = core.log.0.iter().zip(1_u32..).map(|(&(part, at), id)| {
+        let message = match part {
+            Part::Fan => "Fan 2 has stopped.",
+            Part::Cooling => "CPU Temp is above its critical limit.",
+            Part::PowerSupply => "PSU 1 has failed.",
+            Part::Disk => "Disk 1 has failed.",
+            Part::Memory => "DIMM 1 has an uncorrectable error.",
+        };
+        let at = jiff::Timestamp::from_second(at.into()).unwrap_or_default();
+        json!({
+            "@odata.id": format!("{path}/{id}"), "@odata.type": "#LogEntry.v1_4_0.LogEntry", "Id": id.to_string(), "Name": "Log Entry",
+            "EntryType": "Event", "Severity": "Critical", "Created": at.to_string(), "Message": message,
+        })
+    });
+    let mut entries: Vec<Value> = entries.collect();
+    if core.personality.logs_at_manager() {
+        entries.reverse();
+    }
+    json!({
+        "@odata.id": path, "@odata.type": "#LogEntryCollection.LogEntryCollection", "Name": "Log Entries",
+        "Members@odata.count": entries.len(), "Members": entries,
+    })
+}

@@ -1,0 +1,100 @@
+//! The System Event Log. Each record names only the next one, so the id at which the newest ones begin is estimated.
+
+use super::sensors::{SensorCall, job, or_nothing};
+use crate::ipmi::session::{Job, refusal::Refusal};
+use crate::ipmi::wire::event::{CLEAR, GET_ENTRY, GET_SUMMARY, RESERVE_LOG, Record, entry};
+use crate::ipmi::wire::message::NetFn;
+use crate::ipmi::wire::raw::RawCommand;
+use crate::ipmi::wire::sensor::NO_RECORD;
+use crate::mark::mark_of;
+use baton_model::machine::{BmcError, LOG_ENTRIES_MAX, LogPart, LogSource};
+
+/// Records of one call. They fit into its 5 s on a slow BMC.
+const RECORDS_MAX: usize = 8;
+/// The ids that mean the first and the last record.
+const FIRST: u16 = 0;
+const LAST: u16 = 0xFFFF;
+
+impl SensorCall<'_> {
+    /// What one source tells.
+    pub(super) async fn read_log(&self, source: &LogSource) -> Result<LogPart, BmcError> {
+        let mut part = LogPart::default();
+        if let LogSource::Records(mut id) = *source {
+            while id != NO_RECORD && part.entries.len() < RECORDS_MAX {
+                let (record, next) = self.event(id).await?;
+                part.entries.push(entry(&record));
+                id = next;
+            }
+            part.next = (id != NO_RECORD).then_some(LogSource::Records(id));
+            return Ok(part);
+        }
+        // It has the number of entries, and the times of the last addition and deletion.
+        let summary = match self.ask(job(NetFn::STORAGE, GET_SUMMARY, [])).await {
+            Err(BmcError::Unsupported { .. }) => return Ok(part),
+            told => told?,
+        };
+        let &[_, low, high] = summary.first_chunk().ok_or_else(|| self.cut_short())?;
+        let (total, watch) = (
+            u16::from_le_bytes([low, high]),
+            LogSource::Summary(mark_of(&summary)),
+        );
+        if watch != *source {
+            part.changed = Some((total.into(), watch));
+            if total > 0 {
+                part.next = Some(LogSource::Records(self.start_of_newest(total).await?));
+            }
+        }
+        Ok(part)
+    }
+
+    /// Ids usually rise in equal steps. Where they do not, the log is read from its first record.
+    async fn start_of_newest(&self, total: u16) -> Result<u16, BmcError> {
+        if total <= LOG_ENTRIES_MAX {
+            return Ok(FIRST);
+        }
+        let id = |([low, high, ..], _): (Record, u16)| u16::from_le_bytes([low, high]);
+        let estimate = async {
+            let (first, last) = (id(self.event(FIRST).await?), id(self.event(LAST).await?));
+            let step = (last.saturating_sub(first) / (total - 1)).max(1);
+            self.event(last.saturating_sub(step * (LOG_ENTRIES_MAX - 1)))
+                .await
+        };
+        match estimate.await {
+            Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(FIRST),
+            told => told.map(id),
+        }
+    }
+
+    /// A whole record, which needs no reservation, and the id of the next one.
+    async fn event(&self, id: u16) -> Result<(Record, u16), BmcError> {
+        let [low, high] = id.to_le_bytes();
+        let reply = self
+            .ask(job(NetFn::STORAGE, GET_ENTRY, [0, 0, low, high, 0, 0xFF]))
+            .await?;
+        let &[low, high, record @ ..] =
+            reply.first_chunk::<18>().ok_or_else(|| self.cut_short())?;
+        Ok((record, u16::from_le_bytes([low, high])))
+    }
+
+    fn cut_short(&self) -> BmcError {
+        Refusal {
+            target: self.target,
+            operation: "get event log",
+        }
+        .garbled("the answer is cut short")
+    }
+
+    /// Has the BMC erase the log, in this session.
+    pub(super) async fn clear_log(&self, session: u32) -> Result<(), BmcError> {
+        let send = |raw| self.ask(Job::Raw(raw, Some(session)));
+        let reserved = or_nothing(send(RawCommand::new(NetFn::STORAGE, RESERVE_LOG, [])).await)?;
+        let [low, high] = reserved.first_chunk().copied().unwrap_or_default();
+        send(RawCommand::new(
+            NetFn::STORAGE,
+            CLEAR,
+            [low, high, b'C', b'L', b'R', 0xAA],
+        ))
+        .await
+        .map(drop)
+    }
+}

@@ -1,0 +1,241 @@
+//! The log of hardware events among the `LogServices` of a BMC. Sources: DSP2046; DSP0266 for `$top` and `$skip`.
+//!
+//! The number of entries and the first two of them show any addition: a log has its newest entry first, or it grows, or it is full
+//! and drops its first one. The two also show at which end the newest entries are.
+
+use super::answer::{self, link_at};
+use super::conversation::Conversation;
+use crate::mark::mark_of;
+use baton_model::ids::WallMs;
+use baton_model::machine::{BmcError, Health, LOG_ENTRIES_MAX, LogEntry, LogPart, LogSource};
+use hyper::Uri;
+use serde_json::{Value, json};
+
+/// The ids of that log under a system, the best first: HPE, Lenovo twice, Supermicro, OpenBMC, others.
+const OF_SYSTEM: &[&str] = &[
+    "IML",
+    "PlatformLog",
+    "StandardLog",
+    "Log1",
+    "EventLog",
+    "SEL",
+];
+/// The same under a manager: Dell and AMI. There, `Log1` and `EventLog` record logins, and must not be cleared.
+const OF_MANAGER: &[&str] = &["SEL"];
+/// Resources that may lead to the log: those of a system and of three managers.
+const SEARCH_MAX: usize = 16;
+
+impl Conversation<'_> {
+    /// What one source tells.
+    pub(super) async fn read_log(&mut self, source: &LogSource) -> Result<LogPart, BmcError> {
+        let mut part = LogPart::default();
+        match source {
+            LogSource::Start | LogSource::Summary(_) | LogSource::Records(_) => {
+                part.next = Some(LogSource::Search(self.log_places().await?));
+            }
+            LogSource::Search(places) => {
+                let mut places = places.clone();
+                let service = self.search_log(&mut places).await?;
+                part.next = match service.and_then(|service| link_at(&service, "/Entries")) {
+                    Some(path) => Some(head(path.path(), true, None)),
+                    None => (!places.is_empty()).then_some(LogSource::Search(places)),
+                };
+            }
+            LogSource::Head {
+                path,
+                is_short,
+                mark,
+            } => return self.log_head(path, *is_short, *mark).await,
+            LogSource::Page(path) => {
+                let page = self.required(&self.named(path)?).await?;
+                part = self.newest(members(&page));
+            }
+            LogSource::Entries(paths) => {
+                if let Some((path, rest)) = paths.split_first() {
+                    let found = self.resource(&self.named(path)?).await?;
+                    part.entries.extend(found.map(|entry| self.entry(&entry)));
+                    part.next = (!rest.is_empty()).then(|| LogSource::Entries(rest.into()));
+                }
+            }
+        }
+        Ok(part)
+    }
+
+    /// Clears the log that is read, and no other.
+    pub(super) async fn clear_log(&mut self) -> Result<(), BmcError> {
+        let mut places = self.log_places().await?;
+        for _ in 0..SEARCH_MAX {
+            if let Some(service) = self.search_log(&mut places).await? {
+                let target = service["Actions"]["#LogService.ClearLog"]["target"]
+                    .as_str()
+                    .and_then(answer::link);
+                let target = target.ok_or_else(|| {
+                    self.unsupported("its event log has no action #LogService.ClearLog")
+                })?;
+                return self.invoke(&target, &json!({})).await;
+            }
+        }
+        Err(self.unsupported("it has no event log that baton knows"))
+    }
+
+    async fn log_places(&mut self) -> Result<Vec<Box<str>>, BmcError> {
+        let system = self.read_system().await?;
+        let managers = self.managers(&system).await?;
+        let places = link_at(&system, "/LogServices").into_iter().chain(managers);
+        Ok(places
+            .take(SEARCH_MAX)
+            .map(|path| path.path().into())
+            .collect())
+    }
+
+    /// Reads the first place. Returns it if it is the log service, and else replaces it by those that it names.
+    async fn search_log(&mut self, places: &mut Vec<Box<str>>) -> Result<Option<Value>, BmcError> {
+        if places.is_empty() {
+            return Ok(None);
+        }
+        let path = places.remove(0);
+        let found = self
+            .resource(&self.named(&path)?)
+            .await?
+            .unwrap_or_default();
+        if link_at(&found, "/Entries").is_some() {
+            return Ok(Some(found));
+        }
+        let services = answer::members(&found);
+        let ids = if path.contains("/Managers/") {
+            OF_MANAGER
+        } else {
+            OF_SYSTEM
+        };
+        let known = ids.iter().filter_map(|id| {
+            services
+                .iter()
+                .find(|path| last_word(path.path()).eq_ignore_ascii_case(id))
+        });
+        let named = known.cloned().chain(link_at(&found, "/LogServices"));
+        places.splice(..0, named.map(|path: Uri| path.path().into()));
+        places.truncate(SEARCH_MAX);
+        Ok(None)
+    }
+
+    async fn log_head(
+        &mut self,
+        path: &str,
+        is_short: bool,
+        known: Option<u64>,
+    ) -> Result<LogPart, BmcError> {
+        let page = if is_short {
+            let page = self
+                .resource(&self.named(&format!("{path}?$top=2"))?)
+                .await?;
+            // The BMC refuses the query, or may count only what it has sent.
+            match page.filter(|page| total(page) != 2) {
+                Some(page) => page,
+                None => return Ok(head(path, false, known).into()),
+            }
+        } else {
+            self.required(&self.named(path)?).await?
+        };
+        let (all, total) = (members(&page), total(&page));
+        let last = all.iter().max_by_key(|entry| place(entry));
+        let last = last.map(|entry| (place(entry), entry_mark(entry)));
+        let mark = Some(mark_of(format!("{total} {last:?}")));
+        if mark == known {
+            return Ok(LogPart::default());
+        }
+        let top = total.min(LOG_ENTRIES_MAX.into());
+        let is_newest_first = all.first().map(place) > all.last().map(place);
+        let skip = if is_newest_first { 0 } else { total - top };
+        let mut part = if all.len() as u64 >= skip + top {
+            self.newest(all)
+        } else if skip == 0 {
+            LogSource::Page(format!("{path}?$top={top}").into()).into()
+        } else {
+            LogSource::Page(format!("{path}?$skip={skip}").into()).into()
+        };
+        part.changed = Some((total, head(path, is_short, mark)));
+        Ok(part)
+    }
+
+    /// The newest of these members, which are entries or links to them.
+    fn newest(&self, members: &[Value]) -> LogPart {
+        let mut all = Vec::from_iter(members);
+        all.sort_by_cached_key(|entry| place(entry));
+        all.drain(..all.len().saturating_sub(LOG_ENTRIES_MAX.into()));
+        let is_link = |entry: &&Value| entry.as_object().is_some_and(|fields| fields.len() == 1);
+        if all.first().is_some_and(is_link) {
+            let paths = all
+                .iter()
+                .filter_map(|entry| Some(link_at(entry, "")?.path().into()));
+            return LogSource::Entries(paths.collect()).into();
+        }
+        LogPart {
+            entries: all.iter().map(|entry| self.entry(entry)).collect(),
+            ..LogPart::default()
+        }
+    }
+
+    fn entry(&self, entry: &Value) -> LogEntry {
+        let severity = entry["Severity"].as_str().and_then(Health::from_word);
+        LogEntry {
+            mark: entry_mark(entry),
+            at: created(entry),
+            severity: severity.unwrap_or(Health::Ok),
+            text: self.clean(message(entry)),
+            sensor: None,
+        }
+    }
+}
+
+fn head(path: &str, is_short: bool, mark: Option<u64>) -> LogSource {
+    LogSource::Head {
+        path: path.into(),
+        is_short,
+        mark,
+    }
+}
+
+fn members(page: &Value) -> &[Value] {
+    page["Members"].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn total(page: &Value) -> u64 {
+    let count = page["Members@odata.count"].as_u64();
+    count.unwrap_or(0).max(members(page).len() as u64)
+}
+
+fn last_word(path: &str) -> &str {
+    path.rsplit('/')
+        .find(|word| !word.is_empty())
+        .unwrap_or(path)
+}
+
+/// Greater for a later entry. Ids come first, because clocks jump. Those of OpenBMC can be `1700000000_2`.
+fn place(entry: &Value) -> (Option<Vec<u64>>, Option<WallMs>) {
+    let id = entry["Id"].as_str().or(entry["@odata.id"].as_str());
+    let numbers = last_word(id.unwrap_or_default()).split('_');
+    (
+        numbers.map(|number| number.parse().ok()).collect(),
+        created(entry),
+    )
+}
+
+fn created(entry: &Value) -> Option<WallMs> {
+    let at: jiff::Timestamp = entry["Created"].as_str()?.parse().ok()?;
+    at.as_millisecond().try_into().ok().map(WallMs)
+}
+
+fn message(entry: &Value) -> &str {
+    let texts =
+        ["Message", "MessageId", "Name"].map(|key| entry[key].as_str().unwrap_or_default().trim());
+    texts
+        .into_iter()
+        .find(|text| !text.is_empty())
+        .unwrap_or("(no text)")
+}
+
+/// It does not change with the time zone of the BMC.
+fn entry_mark(entry: &Value) -> u64 {
+    let at = created(entry).map_or_else(|| entry["Created"].to_string(), |at| at.0.to_string());
+    mark_of(format!("{at} {}", message(entry)))
+}

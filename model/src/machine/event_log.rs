@@ -1,0 +1,93 @@
+//! The log in which a BMC records events of the hardware. Like sensors it is read in short calls, each of which names the next.
+
+use super::health::Health;
+use crate::ids::WallMs;
+use serde::{Deserialize, Serialize};
+
+/// The newest entries that are read and kept: some 5 KiB for a machine, and one page of 60 KiB from the most wordy BMC known.
+pub const LOG_ENTRIES_MAX: u16 = 30;
+
+/// One event.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LogEntry {
+    /// A hash of its time and content. Ids do not identify an entry: they start again when the log is cleared.
+    pub mark: u64,
+    /// When it happened by the clock of the BMC, which may be wrong by years.
+    pub at: Option<WallMs>,
+    /// How bad it is.
+    pub severity: Health,
+    /// What happened, in one short line without control characters.
+    pub text: Box<str>,
+    /// The number of the IPMI sensor, if it is one of the BMC itself.
+    pub sensor: Option<u8>,
+}
+
+/// What one call reads. A `mark` is a hash of what the same call has answered before.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub enum LogSource {
+    /// Where the search for the log begins.
+    Start,
+    /// The first of these Redfish resources, which may lead to the log.
+    Search(Vec<Box<str>>),
+    /// The beginning of a Redfish collection of entries.
+    Head {
+        /// Its path.
+        path: Box<str>,
+        /// Whether only the first entries are asked for.
+        is_short: bool,
+        /// See above.
+        mark: Option<u64>,
+    },
+    /// The Redfish entries at this path and query.
+    Page(Box<str>),
+    /// The first of these Redfish entries.
+    Entries(Vec<Box<str>>),
+    /// The summary of an IPMI log, with its mark.
+    Summary(u64),
+    /// Some IPMI entries, from the one with this id on.
+    Records(u16),
+}
+
+/// What one call tells.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct LogPart {
+    /// If the log has changed: how many entries it has, and the source that shows the next change. Its newest entries follow.
+    pub changed: Option<(u64, LogSource)>,
+    /// Entries, the oldest first.
+    pub entries: Vec<LogEntry>,
+    /// What to read next.
+    pub next: Option<LogSource>,
+}
+
+impl From<LogSource> for LogPart {
+    fn from(next: LogSource) -> Self {
+        Self {
+            next: Some(next),
+            ..Self::default()
+        }
+    }
+}
+
+/// What the conductor of a node knows of the log.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct LogReport {
+    /// How many entries the BMC has, once that is known.
+    pub total: Option<u64>,
+    /// The last of them, the oldest first.
+    pub entries: Vec<LogEntry>,
+    /// Why entries are old or missing.
+    pub problem: Option<Box<str>>,
+}
+
+/// The last critical entry that operators were told of. It is in the node record, so that the next conductor does not tell it again.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LogAlarm {
+    /// That of the entry.
+    pub mark: u64,
+    /// That of the entry.
+    pub text: Box<str>,
+    /// When a conductor recorded it.
+    pub at: WallMs,
+    /// Whether the node still needs attention because of it.
+    pub is_open: bool,
+}

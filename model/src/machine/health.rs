@@ -1,0 +1,36 @@
+//! The verdict of a BMC on its machine, a part, or an event.
+
+use serde::{Deserialize, Serialize};
+
+/// How a BMC judges its machine or a part of it. The worst is the greatest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Health {
+    /// Nothing is wrong.
+    Ok,
+    /// It works, and somebody should look at it.
+    Warning,
+    /// It has failed, or is about to.
+    Critical,
+}
+
+impl Health {
+    /// All of them, the best first.
+    pub const ALL: [Self; 3] = [Self::Ok, Self::Warning, Self::Critical];
+
+    /// The word of Redfish and Ironic.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Ok => "OK",
+            Self::Warning => "Warning",
+            Self::Critical => "Critical",
+        }
+    }
+
+    /// What a word means, if anything.
+    #[must_use]
+    pub fn from_word(word: &str) -> Option<Self> {
+        let is_meant = |health: &Self| health.as_str().eq_ignore_ascii_case(word);
+        Self::ALL.into_iter().find(is_meant)
+    }
+}

@@ -1,0 +1,178 @@
+//! The newest entries in the event log of one BMC, in the memory of its conductor, and which of them operators are told of.
+
+use super::interface::ReadError;
+use crate::env::Mono;
+use crate::ids::WallMs;
+use crate::machine::{
+    BmcError, Health, LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, LogSource, Sensor,
+    SensorId,
+};
+
+/// Calls of one read. They reach the end of 4,096 IPMI entries, where the BMC can only be read from the first one on.
+const CALLS_MAX: u16 = 520;
+/// After so many unreadable answers in a row, the log is left alone until the next search: it may be too large.
+const GARBLED_MAX: u8 = 3;
+/// For a day an entry is recent and its node needs attention, so that each shift sees it.
+const RECENT_MS: u64 = 24 * 3_600_000;
+/// Least time between two alarms of a node, each of which is a write and takes one of the 64 rows of its history.
+const ALARM_PAUSE_MS: u64 = 3_600_000;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(super) struct EventLog {
+    pub(super) report: LogReport,
+    /// The source that shows whether the log has changed; `None` if the BMC has no log.
+    watch: Option<LogSource>,
+    /// When the log is searched for again.
+    search_at: Mono,
+    /// What the calls of the running read have told, and how many they were.
+    read: LogPart,
+    calls: u16,
+    garbled: u8,
+    /// The last new critical entry, and when it was read.
+    critical: Option<(LogEntry, WallMs)>,
+}
+
+impl EventLog {
+    /// Nothing is known, and a read is under way.
+    pub(super) fn anew() -> Self {
+        Self {
+            read: LogSource::Start.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Begins a read, unless one is under way. If it is a search, the next one is at `search_at`.
+    pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
+        if self.source().is_some() {
+            return;
+        }
+        if self.search_at <= now {
+            (self.watch, self.search_at, self.garbled) = (Some(LogSource::Start), search_at, 0);
+        }
+        self.read.next = self.watch.clone().filter(|_| self.garbled < GARBLED_MAX);
+    }
+
+    /// What to ask next; `None` between reads.
+    pub(super) const fn source(&self) -> Option<&LogSource> {
+        self.read.next.as_ref()
+    }
+
+    /// Takes the answer of [`Self::source`]. At the end of a read, returns the numbers of new entries by severity.
+    pub(super) fn hear(
+        &mut self,
+        wall: WallMs,
+        told: Result<LogPart, ReadError>,
+        sensors: &[Sensor],
+    ) -> [u64; Health::ALL.len()] {
+        let mut read = std::mem::take(&mut self.read);
+        let calls = std::mem::take(&mut self.calls) + 1;
+        match told {
+            Ok(_) if calls > CALLS_MAX => {
+                self.garbled = GARBLED_MAX;
+                self.report.problem = Some("the event log is too long to be read; clear it".into());
+            }
+            Ok(part) => {
+                read.entries
+                    .extend(part.entries.into_iter().map(|entry| named(entry, sensors)));
+                let surplus = read.entries.len().saturating_sub(LOG_ENTRIES_MAX.into());
+                read.entries.drain(..surplus);
+                (read.changed, read.next) = (part.changed.or(read.changed.take()), part.next);
+                if read.next.is_none() {
+                    return self.end(wall, read);
+                }
+                (self.read, self.calls) = (read, calls);
+            }
+            Err(error) => {
+                self.garbled += u8::from(matches!(error, ReadError::Bmc(BmcError::Garbled { .. })));
+                self.report.problem = Some(error.to_string().into());
+            }
+        }
+        Default::default()
+    }
+
+    fn end(&mut self, wall: WallMs, mut read: LogPart) -> [u64; Health::ALL.len()] {
+        let mut counts = [0; Health::ALL.len()];
+        (self.garbled, self.report.problem) = (0, None);
+        let Some((total, watch)) = read.changed else {
+            if self
+                .watch
+                .take_if(|watch| *watch == LogSource::Start)
+                .is_some()
+            {
+                self.report.problem = Some("the BMC has no event log that baton knows".into());
+            }
+            return counts;
+        };
+        let is_first = self.report.total.is_none();
+        let unseen = read
+            .entries
+            .iter()
+            .rev()
+            .filter(|entry| !self.has(entry.mark));
+        let mut critical = None;
+        for entry in unseen {
+            counts[entry.severity as usize] += u64::from(!is_first);
+            // Without an earlier read, only the clock of the BMC tells what is new.
+            let is_new = !is_first || entry.at.is_some_and(|at| at.0.abs_diff(wall.0) < RECENT_MS);
+            if is_new && entry.severity == Health::Critical {
+                critical.get_or_insert_with(|| (entry.clone(), wall));
+            }
+        }
+        self.critical = critical.or(self.critical.take());
+        read.entries.shrink_to_fit();
+        (self.report.total, self.report.entries, self.watch) =
+            (Some(total), read.entries, Some(watch));
+        counts
+    }
+
+    fn has(&self, mark: u64) -> bool {
+        self.report.entries.iter().any(|entry| entry.mark == mark)
+    }
+
+    /// Whether the whole log is known, and this entry is not in it.
+    fn has_lost(&self, mark: u64) -> bool {
+        self.report.total == Some(self.report.entries.len() as u64) && !self.has(mark)
+    }
+
+    /// What has to replace the recorded alarm, if anything.
+    pub(super) fn alarm(&self, recorded: Option<&LogAlarm>, wall: WallMs) -> Option<LogAlarm> {
+        let age = |at: WallMs| wall.0.abs_diff(at.0);
+        let news = self.critical.as_ref().filter(|(entry, read_at)| {
+            let is_told = recorded.is_some_and(|told| {
+                let is_repeated = told.text == entry.text
+                    && read_at.0 < told.at.0 + RECENT_MS
+                    && !self.has_lost(told.mark);
+                told.mark == entry.mark || is_repeated || age(told.at) < ALARM_PAUSE_MS
+            });
+            !is_told && !self.has_lost(entry.mark)
+        });
+        if let Some((entry, _)) = news {
+            return Some(LogAlarm {
+                mark: entry.mark,
+                text: entry.text.clone(),
+                at: wall,
+                is_open: true,
+            });
+        }
+        let over = recorded.filter(|told| {
+            told.is_open && (age(told.at) >= RECENT_MS || self.has_lost(told.mark))
+        })?;
+        Some(LogAlarm {
+            is_open: false,
+            ..over.clone()
+        })
+    }
+}
+
+/// An IPMI entry has only the number of its sensor.
+fn named(mut entry: LogEntry, sensors: &[Sensor]) -> LogEntry {
+    let is_meant = |sensor: &&Sensor| match sensor.id {
+        Some(SensorId::Ipmi { number, .. }) => entry.sensor == Some(number),
+        _ => false,
+    };
+    if let Some(sensor) = sensors.iter().find(is_meant) {
+        entry.text = format!("{} ({})", entry.text, sensor.name).into();
+    }
+    entry
+}
