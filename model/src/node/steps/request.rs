@@ -109,6 +109,9 @@ pub fn check(
                     "needs the power interface redfish, which reaches the same BMC.",
                 );
             }
+            Some(Kind::ClearLog) if !PowerDriver::of(node).has_bmc() => {
+                return refuse(step, "needs a power interface that reaches the BMC.");
+            }
             Some(Kind::Power(_)) if !can_switch(node) => {
                 return refuse(step, "needs a power interface that can change power.");
             }
@@ -135,7 +138,7 @@ pub fn wanted(node: &NodeRecord, verb: Verb, arguments: &Map<String, Value>) -> 
     };
     let uses_jobs = steps
         .iter()
-        .any(|step| matches!(kind(node, flow, step), Some(Kind::Jobs(_))));
+        .any(|step| matches!(kind(node, flow, step), Some(Kind::Jobs(_) | Kind::ClearLog)));
     let mut progress = Progress::of(node, flow);
     let lessee = arguments.get(LESSEE).and_then(Value::as_str);
     let lessee = lessee.filter(|_| node.lessee.is_none());

@@ -385,9 +385,6 @@ impl WorkKind for Steps {
                 )])
             }
             Some(StepKind::Bios(change)) => Self::bios(view, change, &step),
-            Some(StepKind::ClearLog) if view.context.level < 2 => {
-                Err("it works once all conductors are upgraded".to_owned())
-            }
             Some(StepKind::ClearLog) => Ok(vec![Step::Send(BmcCommand::ClearLog)]),
             Some(StepKind::Jobs(_)) => {
                 let next = Run::of(view, self.flow).and_then(Run::begin);
