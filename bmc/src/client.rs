@@ -72,12 +72,11 @@ impl Machines for BmcClient {
     ) -> BoxFuture<'a, ()> {
         match target {
             ConsoleTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
-            ConsoleTarget::Graphical(bmc, _) => Box::pin(viewer::find(
-                &self.redfish,
-                bmc,
-                self.logins.of(target),
-                terminal,
-            )),
+            ConsoleTarget::Graphical(bmc, _) => Box::pin(async {
+                // A wrong VNC password says nothing about the Redfish login.
+                let target = ConsoleTarget::Graphical(bmc.clone(), None);
+                viewer::find(&self.redfish, bmc, self.logins.of(&target), terminal).await;
+            }),
             ConsoleTarget::Ssh(ssh) => Box::pin(ssh::console(
                 &self.redfish,
                 ssh,

@@ -23,9 +23,7 @@ pub(crate) async fn keep_connected<T, F: Future<Output = Result<T, BmcError>>>(
         terminal.connected(Err(&error));
         if matches!(
             error,
-            BmcError::Unsupported { .. }
-                | BmcError::Refused { .. }
-                | BmcError::Misconfigured { .. }
+            BmcError::Unsupported { .. } | BmcError::Refused { .. }
         ) {
             return;
         }

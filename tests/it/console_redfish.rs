@@ -74,7 +74,8 @@ impl Node {
         self.send(
             "PATCH",
             "",
-            &json!([{"op": "add", "path": "/console_interface", "value": interface}]),
+            &json!([{"op": "add", "path": "/console_interface", "value": interface},
+                {"op": "add", "path": "/driver_info/redfish_password", "value": "password"}]),
         );
         self.enable(true);
     }
@@ -275,6 +276,12 @@ fn another_host_key_gets_no_password_and_a_refused_one_is_sent_once() {
     let node = &nodes[0];
     let server = Server::of(node, "ed25519", "password");
     node.set(json!({"redfish_ssh_host_key": "SHA256:other", "redfish_verify_ca": false}));
+    let without_password =
+        r#"[{"op": "add", "path": "/console_interface", "value": "redfish-ssh"}]"#;
+    assert_eq!(
+        exchange(node.api, "PATCH", "/v1/nodes/sim-00000", without_password),
+        None
+    );
     node.open("redfish-ssh");
     server.openssh("").0.wait().unwrap();
     node.has("problem", "is not in redfish_ssh_host_key");

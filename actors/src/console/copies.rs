@@ -10,7 +10,7 @@ use baton_model::port::console::{ConsoleAnswer, ConsoleRequest, CopyRequest};
 use baton_model::port::node::{NodeAnswer, NodeRequest};
 use baton_model::port::peer::{Forwarded, Peers};
 use baton_model::state::StateView;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -188,10 +188,17 @@ impl Copies {
     /// Takes over the history that goes furthest. A conductor that has just started has no copy, and that of an heir lacks the end.
     pub(super) async fn fetch(&self, kept: &Kept) {
         let all = async {
-            for other in self.others() {
+            // One that fails is asked again: the first output from here replaces its copy.
+            let mut left: VecDeque<_> = self.others().into_iter().collect();
+            while let Some(other) = left.pop_front() {
                 let end = kept.lock().end();
-                if let Ok(Some(excerpt)) = self.call(other, kept, end, None).await {
-                    kept.lock().absorb(excerpt);
+                match self.call(other, kept, end, None).await {
+                    Ok(Some(excerpt)) => kept.lock().absorb(excerpt),
+                    Err(()) if self.others().contains(&other) => {
+                        left.push_back(other);
+                        sleep(EVERY).await;
+                    }
+                    Ok(None) | Err(()) => {}
                 }
             }
         };

@@ -22,7 +22,9 @@ pub(super) fn entry<'a>(
     }
     let port_of = |service: &Value| u16::try_from(service["Port"].as_u64()?).ok();
     let shell_port = port_of(shell).unwrap_or(SSH_PORT);
-    let named = port_of(serial).or(vendor.ssh.port);
+    // What the vendor data names leads to the first system.
+    let usual = Some(&vendor.ssh).filter(|_| !offer.is_shared);
+    let named = port_of(serial).or(usual.and_then(|ssh| ssh.port));
     let port = port.or(named).unwrap_or(shell_port);
     let is_console =
         named == Some(port) && port != shell_port && serial["SharedWithManagerCLI"] != true;
@@ -31,8 +33,8 @@ pub(super) fn entry<'a>(
             .as_str()
             .filter(|command| !command.trim().is_empty()))
         .or(is_console.then_some(""))
-        .or(vendor.ssh.command.as_deref())
-        .ok_or("it names no command that opens the console over SSH; set redfish_ssh_command")?;
+        .or(usual.and_then(|ssh| ssh.command.as_deref()))
+        .ok_or("it names no command that opens the console of this system over SSH; set redfish_ssh_command")?;
     Ok((port, command))
 }
 
@@ -66,17 +68,24 @@ mod tests {
                 None,
             ),
         ] {
-            let offer = Offer {
+            let mut offer = Offer {
                 vendor: Vendor::named(vendor).unwrap(),
                 serial,
                 shell: json!({"Port": 2022}),
                 has_viewer: false,
+                is_shared: false,
             };
             assert_eq!(
                 entry(&offer, port, None).ok(),
                 expected,
                 "{vendor} {}",
                 offer.serial
+            );
+            offer.is_shared = true;
+            let is_guess = offer.serial.is_null() || vendor == "ilo";
+            assert_eq!(
+                entry(&offer, port, None).ok(),
+                expected.filter(|_| !is_guess)
             );
         }
     }

@@ -25,6 +25,8 @@ const HELD_MAX: usize = 64 << 10;
 /// Output that is kept to find a prompt across packets, and that an error quotes.
 const TAIL: usize = 160;
 
+const NOT_OPEN: &str = "the console did not open; it may be in use, or need another command";
+
 /// Finds the prompt of the BMC in its output.
 struct Watch {
     vendor: &'static SshConsole,
@@ -116,11 +118,14 @@ impl Shell {
                 String::from_utf8_lossy(&shell.held[shell.held.len().saturating_sub(TAIL)..]);
             return Err(format!("{error}; the BMC printed {words:?}").into());
         }
-        Ok(shell)
+        // From here on the machine may print, so errors quote nothing.
+        match timeout(SETTLE, shell.until_prompt()).await {
+            Ok(ended) => ended.and(Err(NOT_OPEN.into())),
+            Err(_) => Ok(shell),
+        }
     }
 
     async fn start(&mut self, command: &str) -> Result<(), Failure> {
-        const NOT_OPEN: &str = "the console did not open";
         let vendor = self.watch.vendor;
         if command.is_empty() {
             self.input.request_shell(true).await?;
@@ -144,10 +149,7 @@ impl Shell {
         } else {
             self.input.exec(true, command).await?;
         }
-        match timeout(SETTLE, self.until_prompt()).await {
-            Ok(ended) => ended.and(Err(NOT_OPEN.into())),
-            Err(_) => Ok(()),
-        }
+        Ok(())
     }
 
     /// Reads once, and says whether the prompt has come.

@@ -150,8 +150,9 @@ impl client::Handler for HostKey {
         if is_trusted {
             return Ok(true);
         }
-        Err(BmcError::Misconfigured {
+        Err(BmcError::Unsupported {
             bmc: host(&self.0.redfish).into(),
+            operation: "serial console",
             reason: format!("its SSH host key {seen} is not in redfish_ssh_host_key; add it if it is the key of this BMC").into(),
         }.into())
     }
@@ -174,7 +175,18 @@ async fn log_in(
         return Ok(true);
     };
     if remaining_methods.contains(&MethodKind::Password) {
-        return Ok(login.may_send() && ssh.authenticate_password(user, password).await?.success());
+        if !login.may_send() {
+            return Ok(false);
+        }
+        return match ssh.authenticate_password(user, password).await? {
+            // This is how the library tells of a closed connection.
+            AuthResult::Failure {
+                remaining_methods, ..
+            } if remaining_methods.is_empty() => {
+                Err("the connection ended during the login".into())
+            }
+            result => Ok(result.success()),
+        };
     }
     let mut asked = ssh
         .authenticate_keyboard_interactive_start(user, None)

@@ -1,5 +1,6 @@
 //! What a BMC says about its consoles. Sources: DSP2046 ComputerSystem, Manager and ManagerNetworkProtocol.
 
+use super::answer::members;
 use super::conversation::Conversation;
 use super::stream::Endpoint;
 use super::{RedfishClient, Turn};
@@ -10,7 +11,7 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// For a login and three reads. Power commands wait meanwhile.
+/// For a login and five reads. Power commands wait meanwhile.
 const BUDGET: Duration = Duration::from_secs(30);
 
 /// The consoles of one system. What the BMC does not say is null.
@@ -22,6 +23,8 @@ pub(crate) struct Offer {
     pub(crate) shell: Value,
     /// The system or its manager has a `GraphicalConsole` that is enabled.
     pub(crate) has_viewer: bool,
+    /// The BMC has further systems.
+    pub(crate) is_shared: bool,
 }
 
 /// The name or address of a BMC.
@@ -32,17 +35,13 @@ pub(crate) fn host(target: &RedfishTarget) -> &str {
 impl RedfishClient {
     pub(crate) async fn consoles(&self, target: &Arc<RedfishTarget>) -> Result<Offer, BmcError> {
         let turn = Turn::new(target, "find the console", BUDGET);
-        let offer = turn.within(async {
+        turn.within(async {
             let mut held = self.hold(target).await;
             let offer = Box::pin(turn.talk(&self.shared, &mut held).consoles()).await;
             self.release(held);
             offer
-        });
-        offer.await.map_err(|error| match error {
-            // A BMC that starts has no system yet, so this is worth another attempt.
-            BmcError::Misconfigured { bmc, reason } => BmcError::Unreachable { bmc, reason },
-            other => other,
         })
+        .await
     }
 }
 
@@ -54,7 +53,10 @@ impl Conversation<'_> {
             None => Value::Null,
         };
         let protocols = self.linked(&manager, "/NetworkProtocol").await?;
+        let root = self.required(&self.root_path()?).await?;
+        let systems = self.linked(&root, "/Systems").await?;
         Ok(Offer {
+            is_shared: systems.is_some_and(|all| members(&all).len() > 1),
             vendor: self.link.vendor,
             has_viewer: [&system, &manager]
                 .iter()

@@ -12,7 +12,7 @@ use crate::http::ident::parse_uuid;
 use crate::resource::field::{Field, Show};
 use crate::resource::form::{Form, is_free_name, show, text, wrong_type};
 use crate::resource::table::{Detail, Resource, Wish, actions};
-use baton_model::driver::PASSWORDS;
+use baton_model::driver::{PASSWORDS, console};
 use baton_model::hardware::Slot;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
@@ -258,7 +258,7 @@ fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
         wish.call.needs(25)?;
     }
     forget_passwords_of_former_bmcs(wish);
-    Ok(())
+    check_stored_command(wish)
 }
 
 fn check_name(wish: &Wish<'_>) -> Result<(), ApiError> {
@@ -319,6 +319,28 @@ fn name_parent(wish: &mut Wish<'_>) -> Result<(), ApiError> {
             .map_err(|error| ApiError::bad(error.text))?
             .id
             .to_string();
+    }
+    Ok(())
+}
+
+/// Versions without SSH let a command be stored without the password that it would run with.
+fn check_stored_command(wish: &Wish<'_>) -> Result<(), ApiError> {
+    let [before, after] = [&wish.before, &wish.after]
+        .map(|node| node.get("console_interface").and_then(Value::as_str));
+    let may_begin = before != after && after.is_none_or(|name| name == console::SSH);
+    let has_command = wish
+        .after
+        .get("driver_info")
+        .is_some_and(|info| !info["redfish_ssh_command"].is_null());
+    if may_begin
+        && has_command
+        && wish
+            .patch
+            .is_some_and(|patch| !patch.gives("driver_info", "redfish_password"))
+    {
+        return Err(ApiError::bad(
+            "The node has a redfish_ssh_command. Check it, and set redfish_password together with the console interface.",
+        ));
     }
     Ok(())
 }
