@@ -3,6 +3,7 @@
 use baton_config::Config;
 use baton_config::sections::{ApiSection, AuthStrategy, KeystoneSection, LesseeSource};
 use baton_model::hardware::{Enabled, Provided};
+use baton_model::inspection::options::InspectionOptions;
 use baton_model::machine::Flow;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -51,6 +52,8 @@ pub struct ApiOptions {
     pub provided: Provided,
     /// `[auto_discovery]driver`, if that is enabled: machines without a node get one of this hardware type.
     pub discovery_driver: Option<Box<str>>,
+    /// `[inspector]`
+    pub inspection: InspectionOptions,
     /// `[agent]require_tls`
     pub require_tls: bool,
     /// `[agent]enable_bios_bootloader_install`: the agent may run GRUB from an image.
@@ -80,6 +83,7 @@ impl Default for ApiOptions {
             restrict_lookup: true,
             provided: Provided::default(),
             discovery_driver: None,
+            inspection: InspectionOptions::default(),
             require_tls: true,
             bios_bootloader: false,
             compute_user: None,
@@ -134,6 +138,7 @@ impl From<&Config> for ApiOptions {
             heartbeat_timeout: *ramdisk_heartbeat_timeout,
             restrict_lookup: *restrict_lookup,
             provided: config.provided(),
+            inspection: config.inspector.options(),
             discovery_driver: config
                 .auto_discovery
                 .driver

@@ -66,6 +66,8 @@ sections! {
     deploy: DeploySection;
     /// `[agent]`
     agent: AgentSection;
+    /// `[inspector]`
+    inspector: InspectorSection;
     /// `[auto_discovery]`
     auto_discovery: AutoDiscoverySection;
     /// `[pxe]`

@@ -34,8 +34,8 @@ pub use config::Config;
 pub use from_ironic::{FromIronic, from_ironic};
 pub use live::{Change, LiveChange, NotLive, diff_live};
 pub use option::kinds::{
-    FakeDelay, Group, HostPort, Interval, Millis, Peer, PortRange, PortVlans, Seconds,
-    TransportHost, TransportUrl, Vlans,
+    Devices, FakeDelay, Group, HostPort, Interval, Millis, NamedSubnet, Peer, PortRange, PortVlans,
+    Seconds, TransportHost, TransportUrl, Vlans,
 };
 pub use option::raw::Raw;
 pub use option::spec::{Rule, Section, Spec};

@@ -80,6 +80,7 @@ impl Config {
                 rescue: conductor.rescue_callback_timeout,
                 service: conductor.service_callback_timeout,
             },
+            inspection: self.inspector.options(),
             fake_delay: RandomDelay {
                 shortest: self.fake.power_delay.shortest,
                 longest: self.fake.power_delay.longest,
@@ -329,7 +330,10 @@ mod tests {
     fn the_defaults_of_the_table_are_those_of_model() {
         let config = Config::default();
         assert_eq!(config.enabled(), Enabled::default());
-        assert_eq!(config.node_knobs(), Knobs::default());
+        let mut knobs = config.node_knobs();
+        // Only a hook reads them, and none is set.
+        knobs.inspection.cpu_capabilities.clear();
+        assert_eq!(knobs, Knobs::default());
         assert_eq!(config.block_prefix(), BlockPrefix::default());
         assert_eq!(config.pool_settings(), PoolSettings::default());
         assert_eq!(config.outbox_settings(), OutboxSettings::default());

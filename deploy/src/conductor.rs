@@ -72,6 +72,8 @@ struct Inner {
     files: Files,
     /// Fetches config drives.
     drives: Web,
+    /// Sends the requests of inspection rules.
+    web: Web,
     logs: Logs,
     neutron: Option<Neutron>,
     switches: Switches,
@@ -160,7 +162,7 @@ impl Deployments {
             isolinux: None,
             bootloader: config.conductor.bootloader.clone(),
         })?;
-        let boots = Boots::new(web, images.clone(), store, loaders, allowed);
+        let boots = Boots::new(web.clone(), images.clone(), store, loaders, allowed);
         let file = |key: &str, value: &Option<String>| {
             let file = value.as_deref().map(BootFile::parse).transpose();
             file.map_err(|reason| format!("[conductor]{key}: {reason}"))
@@ -173,6 +175,7 @@ impl Deployments {
                 append: config.pxe.kernel_append_params.as_str().into(),
                 kernel: file("deploy_kernel", &config.conductor.deploy_kernel)?,
                 ramdisk: file("deploy_ramdisk", &config.conductor.deploy_ramdisk)?,
+                inspection_append: config.inspector.extra_kernel_params.as_str().into(),
                 discovers: config.auto_discovery.enabled,
                 rules,
                 collect: config.agent.deploy_logs_collect,
@@ -197,6 +200,7 @@ impl Deployments {
             images,
             files,
             drives,
+            web,
             logs: Logs::new(config, env.clock.clone(), services.swift)?,
             neutron: services
                 .neutron
@@ -274,6 +278,12 @@ impl Inner {
                     .ok_or_else(|| AgentFailure::later("the deploy agent sent no inventory"))?;
                 Ok(Answer::Inventory(Box::new(found)))
             }
+            AgentCall::CallWeb(call) => match self.web.call(&call).await {
+                Ok(()) => Ok(Answer::Done),
+                Err(reason) => Err(AgentFailure::never(format!(
+                    "api-call of an inspection rule: {reason}"
+                ))),
+            },
             AgentCall::Rescue => {
                 let info = node.instance_info.to_map();
                 let hash = info.get(HASHED_PASSWORD).and_then(Value::as_str);

@@ -116,6 +116,7 @@ impl Entry<'_> {
                 Ok(self.done())
             }
             Command::NodeDiscover(found) => self.discover(*found),
+            Command::NodeReport((node, collected)) => self.put_report(node, collected),
             #[cfg(feature = "next-version")]
             Command::NextVersion(text) => {
                 self.state.set_next_version(text);
@@ -173,6 +174,7 @@ impl Entry<'_> {
         let reply = self.create(found.node)?;
         self.put_findings(node, Kind::Inventory, &found.inventory);
         self.put_ports(node, &found.ports);
+        self.edit_ports(node, found.port_edits);
         Ok(reply)
     }
 
@@ -314,12 +316,14 @@ impl Entry<'_> {
         }
         let mut events = Vec::new();
         let (mut findings, mut ports, mut summary) = (Vec::new(), Vec::new(), None);
+        let mut port_edits = Vec::new();
         let forgets_instance = act.changes.contains(&NodeChange::ForgetInstance);
         let next_intent = record.next_intent;
         for change in act.changes {
             match change {
                 NodeChange::Findings { kind, body } => findings.push((kind, body)),
                 NodeChange::Ports(found) => ports.extend(found),
+                NodeChange::PortEdits(edits) => port_edits.extend(edits),
                 NodeChange::Summary(text) => summary = Some(text),
                 change => self.change(&mut record, act.fence.session, change, &mut events)?,
             }
@@ -333,6 +337,7 @@ impl Entry<'_> {
             self.put_findings(record.id, kind, &body);
         }
         self.put_ports(record.id, &ports);
+        self.edit_ports(record.id, port_edits);
         if forgets_instance && self.state.level() >= 2 {
             self.forget_vifs(record.id);
             if record.interfaces.has_volumes() {
@@ -480,7 +485,10 @@ impl Entry<'_> {
                 }
             }
             // Kept beside the record; see `act`.
-            NodeChange::Findings { .. } | NodeChange::Ports(_) | NodeChange::Summary(_) => {}
+            NodeChange::Findings { .. }
+            | NodeChange::Ports(_)
+            | NodeChange::PortEdits(_)
+            | NodeChange::Summary(_) => {}
             NodeChange::Boots { mode, secure } => {
                 record.boot_mode = mode.map(|mode| mode.as_str().into());
                 record.secure_boot = secure;
@@ -563,6 +571,7 @@ impl Entry<'_> {
     }
 
     fn put(&mut self, mut record: NodeRecord) -> Reply {
+        self.forget_report(&record);
         let old = self.state.node(record.id);
         if old.is_none_or(|old| may_be_repaired(old, &record)) {
             record.login_refused = None;

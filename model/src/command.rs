@@ -97,6 +97,9 @@ pub enum Command {
     RaiseLevel(u32),
     /// A new node for a machine that nobody has enrolled. Refused if another node has one of its ports.
     NodeDiscover(Box<DiscoveredNode>),
+    /// What the collectors of the agent have found in the machine of this node. Ignored unless an inspection waits for it.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    NodeReport((NodeId, Json)),
     /// Stands for a command of the next version.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -125,6 +128,7 @@ impl Command {
             Self::EventsRelease(_) => "events-release",
             Self::RaiseLevel(_) => "raise-level",
             Self::NodeDiscover(_) => "node-discover",
+            Self::NodeReport(_) => "node-report",
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => "next-version",
         }
@@ -168,6 +172,18 @@ pub struct DiscoveredNode {
     pub inventory: Json,
     /// Its network cards.
     pub ports: Vec<FoundPort>,
+    /// What hooks and rules change of their ports.
+    #[serde(with = "Since::<2>")]
+    pub port_edits: Vec<PortEdit>,
+}
+
+/// What an inspection changes of a port of its node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PortEdit {
+    /// The address of the port.
+    pub mac: Box<str>,
+    /// The fields that change, with null for those that are removed; `None` deletes the port.
+    pub fields: Option<Json>,
 }
 
 /// See [`Command::NodeEdit`].
@@ -321,7 +337,7 @@ pub enum NodeChange {
     },
     /// Keep what the BMC told of the machine's firmware.
     Findings {
-        /// [`Kind::Bios`], [`Kind::Firmware`] or [`Kind::Inventory`].
+        /// [`Kind::Bios`], [`Kind::Firmware`], [`Kind::Inventory`] or [`Kind::Report`].
         kind: Kind,
         /// Everything, by name.
         body: Json,
@@ -338,6 +354,9 @@ pub enum NodeChange {
     /// Record a critical entry of the event log, or that it needs no more attention.
     #[serde(serialize_with = "Since::<2>::variant")]
     LogAlarm(Box<LogAlarm>),
+    /// Change or delete ports, after [`Self::Ports`].
+    #[serde(serialize_with = "Since::<2>::variant")]
+    PortEdits(Vec<PortEdit>),
 }
 
 /// Work of which only so much may go on at once in the whole cluster (Ironic's `ConcurrentActionLimit`).

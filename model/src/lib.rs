@@ -15,6 +15,7 @@ pub mod error_code;
 pub mod freshness;
 pub mod hardware;
 pub mod ids;
+pub mod inspection;
 pub mod inspection_rules;
 pub mod json;
 pub mod level;

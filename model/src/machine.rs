@@ -19,7 +19,7 @@ mod job;
 mod power;
 mod sensor;
 
-pub use agent::{AgentCall, AgentFailure, AgentSteps, Flow, Network, Tenant};
+pub use agent::{AgentCall, AgentFailure, AgentSteps, Flow, Network, Tenant, WebCall};
 pub use answer::{Answer, BmcIdentity, Findings, FoundPort, Inventory, PowerRead};
 pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};

@@ -19,6 +19,7 @@ mod fencing;
 mod firmware;
 mod health;
 mod identity;
+mod inspection;
 mod keystone;
 mod live;
 mod locks;

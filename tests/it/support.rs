@@ -35,6 +35,16 @@ impl Dev {
 
     /// With further arguments.
     pub(crate) fn start_with(nodes: u32, data: &Path, arguments: &[&str]) -> Self {
+        Self::start_configured(nodes, data, arguments, &[])
+    }
+
+    /// With variables that set options of all conductors.
+    pub(crate) fn start_configured(
+        nodes: u32,
+        data: &Path,
+        arguments: &[&str],
+        variables: &[(&str, &str)],
+    ) -> Self {
         let port = if arguments.contains(&"--api-port") {
             [].as_slice()
         } else {
@@ -46,6 +56,7 @@ impl Dev {
             .arg(data.file_name().expect("a name"))
             .current_dir(data.parent().expect("a directory above"))
             .args(port)
+            .envs(variables.iter().copied())
             .args(arguments)
             .stdout(Stdio::piped())
             .spawn()

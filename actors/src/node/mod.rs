@@ -18,13 +18,14 @@ use baton_model::driver::{BmcTarget, DriverInfoError};
 use baton_model::env::Mono;
 use baton_model::freshness::Watch;
 use baton_model::ids::NodeId;
+use baton_model::inspection::report;
 use baton_model::machine::BmcError;
 use baton_model::node::core::{self, Asker, FirstRead, Input, NodeCore, ReadError};
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::relatives::{Parent, dependents};
-use baton_model::object::{Kind, Object};
+use baton_model::object::Object;
 use baton_model::pool::{BmcKey, Endpoint, Failure, MachineKey};
 use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest};
 use std::collections::BTreeMap;
@@ -128,13 +129,12 @@ impl Drop for NodeActor {
     }
 }
 
-/// What operators have written for what the node does.
+/// The objects that the work of the node reads.
 fn written(shared: &Shared, knobs: &core::Knobs, record: &NodeRecord) -> Vec<Arc<Object>> {
     match (record.provision_state, &knobs.cleaning_runbooks) {
         (ProvisionState::Inspecting | ProvisionState::InspectWait, _) => {
             let state = shared.state.read();
-            let rules = state.objects().after(Kind::InspectionRule, None);
-            rules.map(Arc::clone).collect()
+            report::inputs(state.objects(), record)
         }
         (ProvisionState::Cleaning, Some(runbooks)) => {
             let state = shared.state.read();

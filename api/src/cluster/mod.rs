@@ -279,6 +279,7 @@ impl Cluster {
         check_enabled(node, &options.enabled)?;
         let rules = Rules {
             provided: options.provided,
+            allows_unmanaged: options.inspection.allows_unmanaged,
             ..Rules::default()
         };
         check_request(node, &request, rules)?;

@@ -15,11 +15,12 @@ use crate::resource::list::scan;
 use baton_model::command::Command;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
+use baton_model::inspection::report;
 use baton_model::json::Json;
 use baton_model::machine::Inventory;
 use baton_model::mask::{MASK, mask_map};
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::inspected::{bmc_of, discovered};
+use baton_model::node::inspected::{Evidence, bmc_of, discovered};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk, allows_lookup};
 use baton_model::node::record::NodeRecord;
@@ -27,7 +28,8 @@ use baton_model::object::Kind;
 use baton_model::port::node::NodeRequest;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Addresses that one machine may name.
@@ -175,8 +177,8 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
     Ok(Reply::accepted(None))
 }
 
-/// `POST /v1/continue_inspection`: an agent asks which node its machine is, since the machine may have no ports yet. What it is
-/// made of is read from the agent once that has called, as everything else.
+/// `POST /v1/continue_inspection`: an agent sends the data of its collectors, and asks which node its machine is, since that may have
+/// no ports yet. The inventory of a node is not taken from here: it is read from the agent once that has shown its token.
 pub(crate) async fn continue_inspection(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&["node_uuid"])?;
     cluster.fresh().await?;
@@ -187,28 +189,80 @@ pub(crate) async fn continue_inspection(cluster: Handle, call: Call) -> Result<R
     };
     let ports = found.iter().flat_map(|found| &found.ports);
     let macs: Vec<String> = ports.map(|port| port.mac.to_string()).collect();
-    let node = find(&cluster, uuid, &macs).filter(|node| {
-        let state = node.provision_state;
-        matches!(
-            state,
-            ProvisionState::Inspecting | ProvisionState::InspectWait
-        ) && Ramdisk::of(node).is_some()
-    });
+    let node = find(&cluster, uuid, &macs)
+        .or_else(|| unmanaged(&cluster, found.as_ref()?))
+        .filter(|node| report::is_inspected(node) && Ramdisk::of(node).is_some());
     let id = match (node, found) {
-        (Some(node), _) => node.id,
-        (None, Some(found)) => discover(&cluster, &found).await?,
+        (Some(node), _) => {
+            keep_report(&cluster, &node, &call).await?;
+            node.id
+        }
+        (None, Some(found)) => discover(&cluster, &found, &call).await?,
         (None, None) => return Err(nobody()),
     };
     Ok(Reply::of(&json!({ "uuid": id })))
 }
 
-/// What an agent has found. It sends its logs along, which are larger and which nobody reads.
-fn inventory(call: &Call) -> Result<Option<Inventory>, ApiError> {
-    #[derive(Deserialize)]
-    struct Sent<'a> {
-        #[serde(borrow)]
-        inventory: Option<&'a RawValue>,
+/// The one node that waits for the inspection of the machine with this BMC, if no port tells which it is.
+fn unmanaged(cluster: &Cluster, found: &Inventory) -> Option<Arc<NodeRecord>> {
+    if !cluster.options().inspection.allows_unmanaged || has_port(cluster, found) {
+        return None;
     }
+    let [node] = with_bmc(cluster, found, report::is_inspected)[..] else {
+        return None;
+    };
+    cluster.state().node(node).cloned()
+}
+
+/// Whether a node has a port for one of the cards of this machine.
+fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
+    let state = cluster.state();
+    let mut ports = found.ports.iter();
+    ports.any(|port| state.objects().by_address(Kind::Port, &port.mac).is_some())
+}
+
+async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Result<(), ApiError> {
+    let is_awaited = {
+        let state = cluster.state();
+        // During an upgrade, inspections go on without it.
+        state.level() >= 2 && report::is_awaited(state.objects(), node)
+    };
+    if !is_awaited {
+        return Ok(());
+    }
+    let change = Change {
+        nodes: Vec::new(),
+        command: Command::NodeReport((node.id, report::kept(collected(&call.body)))),
+    };
+    cluster.propose(format!("node {}", node.id), &change).await
+}
+
+/// The large parts of what an agent sends. Nobody reads its logs.
+#[derive(Deserialize)]
+struct Sent<'a> {
+    #[serde(borrow)]
+    inventory: Option<&'a RawValue>,
+    #[serde(borrow)]
+    logs: Option<&'a RawValue>,
+}
+
+/// The other parts; `None` if they are malformed or too large to be read.
+fn collected(body: &[u8]) -> Option<Map<String, Value>> {
+    let sent: Sent<'_> = serde_json::from_slice(body).ok()?;
+    let large = [sent.inventory, sent.logs].into_iter().flatten();
+    if body.len() > BODY_BYTES_MAX + large.map(|part| part.get().len()).sum::<usize>() {
+        return None;
+    }
+    let parts: BTreeMap<String, &RawValue> = serde_json::from_slice(body).ok()?;
+    parts
+        .into_iter()
+        .filter(|(name, _)| name != "inventory" && name != "logs")
+        .map(|(name, part)| Some((name, parse_json(part.get().as_bytes()).ok()?)))
+        .collect()
+}
+
+/// What an agent has found.
+fn inventory(call: &Call) -> Result<Option<Inventory>, ApiError> {
     let sent: Sent<'_> = serde_json::from_slice(&call.body)
         .map_err(|error| ApiError::bad(format!("The request body is not valid JSON: {error}")))?;
     let Some(found) = sent.inventory else {
@@ -225,11 +279,12 @@ fn inventory(call: &Call) -> Result<Option<Inventory>, ApiError> {
 /// time are rare.
 const ENROLLING_MAX: u64 = 500;
 
-/// Largest inventory of a machine without a node. All conductors keep it, so strangers can take 128 MiB of their memory at most.
+/// Largest inventory of a machine without a node. All conductors keep it, and as much `plugin_data`, so strangers can take
+/// 256 MiB of their memory with them.
 const DISCOVERED_BYTES_MAX: usize = 256 << 10;
 
 /// Makes a node for a machine that has none, if that is wanted.
-async fn discover(cluster: &Cluster, found: &Inventory) -> Result<NodeId, ApiError> {
+async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<NodeId, ApiError> {
     let driver = cluster.options().discovery_driver.clone();
     let driver = driver.ok_or_else(nobody)?;
     let Some(port) = found.ports.first() else {
@@ -239,13 +294,12 @@ async fn discover(cluster: &Cluster, found: &Inventory) -> Result<NodeId, ApiErr
         let text = format!("The inventory has more than {DISCOVERED_BYTES_MAX} bytes.");
         return Err(ApiError::bad(text));
     }
+    if has_port(cluster, found) {
+        return Err(nobody());
+    }
     let rules: Vec<_> = {
         let state = cluster.state();
         let objects = state.objects();
-        let mut ports = found.ports.iter();
-        if ports.any(|port| objects.by_address(Kind::Port, &port.mac).is_some()) {
-            return Err(nobody());
-        }
         if state.count_in(ProvisionState::Enroll) >= ENROLLING_MAX {
             let text = format!(
                 "{ENROLLING_MAX} nodes are in the state enroll already; no more are discovered."
@@ -255,12 +309,21 @@ async fn discover(cluster: &Cluster, found: &Inventory) -> Result<NodeId, ApiErr
         let rules = objects.after(Kind::InspectionRule, None);
         rules.map(Arc::clone).collect()
     };
-    if let Some(other) = with_bmc(cluster, found) {
+    if let Some(other) = with_bmc(cluster, found, |_| true).first() {
+        // Two nodes would switch the machine on and off in turns.
         tracing::warn!(node = %other, address = %port.mac, "an unknown machine has the BMC of a node; create its ports");
         return Err(nobody());
     }
     let node = unknown_machine(cluster, driver)?;
-    let discovered = discovered(node, &rules, found).map_err(ApiError::bad)?;
+    let options = &cluster.options().inspection;
+    let collected = &report::kept(collected(&call.body));
+    let evidence = Evidence {
+        options,
+        objects: &rules,
+        found,
+        collected,
+    };
+    let discovered = discovered(node, evidence).map_err(ApiError::bad)?;
     let id = discovered.node.id;
     let change = Change {
         nodes: vec![id],
@@ -271,17 +334,20 @@ async fn discover(cluster: &Cluster, found: &Inventory) -> Result<NodeId, ApiErr
     Ok(id)
 }
 
-/// The node with the BMC of this machine: two nodes would switch it on and off in turns.
-fn with_bmc(cluster: &Cluster, found: &Inventory) -> Option<NodeId> {
-    let bmc = bmc_of(found)?;
+/// The first two nodes that have the BMC of this machine and are `wanted`.
+fn with_bmc(cluster: &Cluster, found: &Inventory, wanted: fn(&NodeRecord) -> bool) -> Vec<NodeId> {
+    let Some(bmc) = bmc_of(found) else {
+        return Vec::new();
+    };
     let text = bmc.to_string();
-    let mut known = None;
+    let mut known = Vec::new();
     scan::<Node>(cluster, &(), None, |_, _, node| {
         // To look for the text is much faster than to read all fields.
-        let is_it = node.driver_info.as_str().contains(&text)
+        let is_it = wanted(node)
+            && node.driver_info.as_str().contains(&text)
             && bmc_target(node).is_ok_and(|target| target.ip() == Some(bmc));
-        known = is_it.then_some(node.id);
-        known.is_none()
+        known.extend(is_it.then_some(node.id));
+        known.len() < 2
     });
     known
 }

@@ -393,7 +393,7 @@ pub(crate) fn routes() -> Routes {
         .add(PUT, "/runbooks/{runbook}/traits/{trait}", "baremetal:runbook:update", hidden(112), Full, runbooks::add_trait)
         .add(DELETE, "/runbooks/{runbook}/traits/{trait}", "baremetal:runbook:update", hidden(112), Full, runbooks::remove_trait)
         .resource(&RULES, ["/inspection_rules", "/inspection_rules/{rule}"], Gates::since(96, RULES_GATE),
-            Partly("without `api-call` and the actions on ports"))
+            Partly("`api-call` has no proxies and no retries"))
         .add(DELETE, "/inspection_rules", "baremetal:inspection_rule:delete", gate(96, Below::Refused), Full, inspection_rules::delete_all)
         .of_node(&HISTORY, "/nodes/{node}/history", hidden(78))
         .add(GET, "/nodes/{node}/history/{event}", "baremetal:node:history:get", hidden(78), Full, history::event)

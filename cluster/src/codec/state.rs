@@ -122,6 +122,7 @@ const fn kind_byte(kind: Kind) -> u8 {
         Kind::Inventory => 11,
         Kind::Bios => 12,
         Kind::Firmware => 13,
+        Kind::Report => 14,
     }
 }
 

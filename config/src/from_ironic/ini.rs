@@ -100,11 +100,15 @@ impl Files {
         }
     }
 
-    fn set(&mut self, line: Line) -> usize {
+    fn set(&mut self, mut line: Line) -> usize {
         let is_same = |known: &Line| known.section == line.section && known.key == line.key;
         match self.options.iter().position(is_same) {
             Some(at) => {
                 if let Some(known) = self.options.get_mut(at) {
+                    // Ironic has one line for each alias.
+                    if line.key == "pci_device_alias" {
+                        line.value = format!("{},{}", known.value, line.value);
+                    }
                     *known = line;
                 }
                 at
@@ -149,8 +153,14 @@ impl Files {
                 continue;
             }
             let found = self.find(section, name).filter(|_| depth > 0);
-            let found = found.ok_or_else(|| name.to_owned())?;
-            out.push_str(&self.expanded(&found.section, &found.value, depth - 1)?);
+            match found {
+                Some(found) => {
+                    out.push_str(&self.expanded(&found.section, &found.value, depth - 1)?)
+                }
+                // The others of Ironic's default hooks always run.
+                None if name == "default_hooks" => out.push_str("ramdisk-error"),
+                None => return Err(name.to_owned()),
+            }
             rest = behind;
         }
         out.push_str(rest);

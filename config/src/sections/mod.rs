@@ -10,6 +10,7 @@ mod default;
 mod deploy;
 mod fake;
 mod glance;
+mod inspector;
 mod ipmi;
 mod keystone;
 mod log;
@@ -36,6 +37,7 @@ pub use deploy::{
 };
 pub use fake::FakeSection;
 pub use glance::GlanceSection;
+pub use inspector::InspectorSection;
 pub use ipmi::IpmiSection;
 pub use keystone::{KeystoneSection, PolicySection};
 pub use log::{LogFormat, LogSection};

@@ -33,6 +33,8 @@ pub(super) struct Options {
     /// What nodes boot that name no kernel and ramdisk.
     pub(super) kernel: Option<BootFile>,
     pub(super) ramdisk: Option<BootFile>,
+    /// Further kernel parameters for inspection and discovery.
+    pub(super) inspection_append: Box<str>,
     /// Whether machines that no node has boot the agent too.
     pub(super) discovers: bool,
     pub(super) rules: ImageRules,
@@ -93,6 +95,10 @@ impl Records {
         let ramdisk = Ramdisk::of(node);
         let append = info.get("kernel_append_params").and_then(Value::as_str);
         let append = append.map(|text| text.replace("%default%", &self.options.append));
+        let mut append = append.unwrap_or_else(|| self.options.append.to_string());
+        if is_inspection {
+            append = format!("{append} {}", self.options.inspection_append);
+        }
         let drive = node.instance_info.to_map().remove("configdrive");
         let drive = drive.filter(|drive| !drive.is_null());
         let token = ramdisk
@@ -107,7 +113,7 @@ impl Records {
                 ramdisk: file("ramdisk", &self.options.ramdisk)?,
             },
             parameters: Parameters {
-                append: append.map_or_else(|| self.options.append.clone(), Into::into),
+                append: append.into(),
                 api_url: self.options.files_url.clone(),
                 // The machine may have no ports yet, by which its agent could be known.
                 inspection_url: is_inspection.then(|| {
@@ -139,7 +145,7 @@ impl Records {
                 ramdisk: options.ramdisk.clone()?,
             },
             parameters: Parameters {
-                append: options.append.clone(),
+                append: format!("{} {}", options.append, options.inspection_append).into(),
                 api_url: url.clone(),
                 inspection_url: Some(format!("{url}/v1/continue_inspection").into()),
                 token: None,

@@ -5,6 +5,7 @@
 //! is asked again, and a transfer that breaks is continued where it stopped.
 
 mod address;
+mod call;
 mod download;
 mod error;
 mod pour;

@@ -1,8 +1,9 @@
 //! The part of `apply` that makes, changes and deletes objects.
 
 use super::Entry;
-use crate::command::{Refusal, Reply};
+use crate::command::{PortEdit, Refusal, Reply};
 use crate::ids::{Epoch, NodeId, Revision};
+use crate::inspection::report::{self, Report};
 use crate::json::Json;
 use crate::machine::FoundPort;
 use crate::node::edit::Refused;
@@ -228,11 +229,58 @@ impl Entry<'_> {
             return;
         }
         body.insert(LINK.to_owned(), link);
+        self.put_body(known, &body);
+    }
+
+    fn put_body(&mut self, known: Arc<Object>, body: &Map<String, Value>) {
         let mut port = Arc::unwrap_or_clone(known);
-        port.body = Json::from_map(&body);
+        port.body = Json::from_map(body);
         port.revision = port.revision.next();
         port.updated_at = Some(self.at);
         self.put_object(port);
+    }
+
+    /// Ports of other nodes stay as they are.
+    pub(super) fn edit_ports(&mut self, node: NodeId, edits: Vec<PortEdit>) {
+        for PortEdit { mac, fields } in edits {
+            let known = self.state.objects().by_address(Kind::Port, &mac);
+            let Some(known) = known.filter(|port| port.node == Some(node)).cloned() else {
+                continue;
+            };
+            let Some(fields) = fields else {
+                self.remove_object(Kind::Port, known.id);
+                continue;
+            };
+            let mut body = known.body.to_map();
+            for (name, value) in fields.to_map() {
+                match value {
+                    Value::Null => body.remove(&name),
+                    value => body.insert(name, value),
+                };
+            }
+            self.put_body(known, &body);
+        }
+    }
+
+    pub(super) fn put_report(&mut self, node: NodeId, collected: Json) -> Result<Reply, Refusal> {
+        if report::is_awaited(self.state.objects(), &self.record(node)?) {
+            let report = Report {
+                collected,
+                ..Report::default()
+            };
+            self.put_findings(node, Kind::Report, &report.body());
+        }
+        Ok(self.done())
+    }
+
+    /// Deletes the report of a node, if the change to `new` ends its use.
+    pub(super) fn forget_report(&mut self, new: &NodeRecord) {
+        if self.state.objects().get(Kind::Report, new.id.0).is_some()
+            && let Some(old) = self.state.node(new.id)
+            && report::is_outdated(old, new)
+        {
+            self.remove_object(Kind::Report, new.id.0);
+        }
     }
 
     /// The instance of a node is gone, and with it what it used of the ports (Ironic `common/network.py`,

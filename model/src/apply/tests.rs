@@ -416,6 +416,7 @@ fn a_discovered_machine_gets_one_node_with_its_ports_and_its_inventory() {
             node: NodeRecord::new(node, "ipmi".into(), WallMs(0)),
             inventory: Json::parse(r#"{"inventory": {}}"#).expect("valid"),
             ports: vec![FoundPort::from(mac)],
+            port_edits: Vec::new(),
         };
         let reply = log.run(Command::NodeDiscover(Box::new(found)));
         let objects = log.state.objects();

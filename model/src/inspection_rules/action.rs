@@ -1,8 +1,10 @@
 //! Actions of inspection rules.
 
 use super::Subject;
+use super::call::{self, CALLS_MAX};
 use super::condition::{arguments, items};
 use super::template::fill;
+use crate::inspection::ports::check_field;
 use crate::node::boot::set_capability;
 use serde_json::{Map, Value};
 
@@ -20,24 +22,36 @@ const ACTIONS: &[(&str, &[&str])] = &[
     ("set-plugin-data", &["path", "value"]),
     ("extend-plugin-data", &["path", "value"]),
     ("unset-plugin-data", &["path"]),
+    ("set-port-attribute", &["port_id", "path", "value"]),
+    ("extend-port-attribute", &["port_id", "path", "value"]),
+    ("del-port-attribute", &["port_id", "path"]),
+    ("api-call", &["url"]),
 ];
 
-const OPTIONAL: &[&str] = &["unique", "level"];
+fn optional(action: &Value) -> &'static [&'static str] {
+    if action["op"] == "api-call" {
+        call::OPTIONAL
+    } else {
+        &["unique", "level"]
+    }
+}
 
 /// Whether an action can be carried out.
 ///
 /// # Errors
 /// What is wrong with it.
 pub fn check(action: &Value) -> Result<(), String> {
-    let op = action["op"].as_str().unwrap_or_default();
-    if op == "api-call" || op.ends_with("-port-attribute") {
-        return Err(format!("baton does not support the action '{op}' yet"));
+    let (op, arguments) = arguments(action, ACTIONS, optional(action))?;
+    if op == "api-call" {
+        return call::read(&arguments, &Map::new()).map(drop);
     }
-    let (op, arguments) = arguments(action, ACTIONS, OPTIONAL)?;
     let path = arguments.get("path").and_then(Value::as_str);
     match path.filter(|path| op.ends_with("-attribute") && !path.contains('{')) {
         Some(path) => {
             let field = steps(path).first().copied().unwrap_or_default();
+            if op.ends_with("-port-attribute") {
+                return check_field(field, &Value::Null);
+            }
             // Rules made for Ironic set it for machines that it has discovered; the same driver again changes nothing.
             if field == "driver" {
                 return Ok(());
@@ -75,7 +89,7 @@ pub(super) fn take(action: &Value, subject: &mut Subject) -> Result<(), String> 
 }
 
 fn take_once(action: &Value, subject: &mut Subject, item: Option<Value>) -> Result<(), String> {
-    let (op, arguments) = arguments(action, ACTIONS, OPTIONAL)?;
+    let (op, arguments) = arguments(action, ACTIONS, optional(action))?;
     let mut view = subject.view();
     if let Some(item) = item {
         view.insert("item".to_owned(), item);
@@ -106,6 +120,21 @@ fn take_once(action: &Value, subject: &mut Subject, item: Option<Value>) -> Resu
             extend(&mut subject.plugin_data, &path, value, is_unique)
         }
         "unset-plugin-data" => remove(&mut subject.plugin_data, &text("path")?),
+        "set-port-attribute" | "extend-port-attribute" | "del-port-attribute" => {
+            let (port, path) = (subject.ports.find(&text("port_id")?)?, text("path")?);
+            match &*op {
+                "set-port-attribute" => set(port, &path, argument("value")?),
+                "extend-port-attribute" => extend(port, &path, argument("value")?, is_unique),
+                _ => remove(port, &path),
+            }
+        }
+        "api-call" if subject.calls.len() >= CALLS_MAX => Err(format!(
+            "one inspection can have {CALLS_MAX} requests of 'api-call' at most"
+        )),
+        "api-call" => {
+            subject.calls.push(call::read(&arguments, &view)?);
+            Ok(())
+        }
         "set-capability" | "unset-capability" => {
             let value = (op == "set-capability").then(|| text("value"));
             let properties = subject.node.entry("properties").or_insert_with(object);

@@ -1,11 +1,11 @@
 //! Conditions of inspection rules.
 
 use super::template::{INSERTED_BYTES_MAX, fill};
+use crate::inspection::subnet::is_in;
 use regex_lite::Regex;
 use serde_json::{Map, Value};
 use std::cell::Cell;
 use std::cmp::Ordering;
-use std::net::IpAddr;
 
 /// The operators and what each is given, in the order in which older rules list it.
 const OPERATORS: &[(&str, &[&str])] = &[
@@ -191,23 +191,4 @@ fn truth(value: &Value) -> Option<bool> {
         },
         Value::Array(_) | Value::Object(_) => None,
     }
-}
-
-/// Whether an address is in a network such as `10.0.0.0/8`.
-fn is_in(address: &str, network: &str) -> Result<bool, String> {
-    let parse = |text: &str| {
-        let address: Result<IpAddr, _> = text.trim().parse();
-        address.map_err(|_| format!("'{text}' is no IP address"))
-    };
-    let (base, length) = network.split_once('/').unwrap_or((network, "128"));
-    let length: u32 = length
-        .parse()
-        .map_err(|_| format!("'{network}' is no network"))?;
-    let bits = |address: IpAddr| match address {
-        IpAddr::V4(v4) => (u128::from(v4.to_bits()) << 96, 32),
-        IpAddr::V6(v6) => (v6.to_bits(), 128),
-    };
-    let ((address, size), (base, base_size)) = (bits(parse(address)?), bits(parse(base)?));
-    let shift = 128 - length.min(size);
-    Ok(size == base_size && (address ^ base).checked_shr(shift).unwrap_or(0) == 0)
 }

@@ -5,15 +5,19 @@
 //! before it have done.
 
 mod action;
+mod call;
 mod condition;
 mod template;
 
+use crate::command::PortEdit;
+use crate::inspection::ports::Ports;
 use crate::json::Json;
+use crate::machine::WebCall;
 use crate::mask::mask_map;
 use crate::node::edit::NodeEdit;
 use crate::node::kept::Kept;
 use crate::node::record::NodeRecord;
-use crate::object::Object;
+use crate::object::{Kind, Object};
 use serde_json::{Map, Value, json};
 use std::cell::Cell;
 use std::sync::Arc;
@@ -30,6 +34,10 @@ const CHANGED_BYTES_MAX: usize = 256 << 10;
 pub struct Outcome {
     /// What they have changed of the node.
     pub edits: Vec<NodeEdit>,
+    /// What they, and the hooks before them, have changed of its ports.
+    pub port_edits: Vec<PortEdit>,
+    /// The requests that they ask for.
+    pub calls: Vec<WebCall>,
     /// What is kept beside the inventory: with the rules that applied, so that everybody can see which one changed what.
     pub plugin_data: Map<String, Value>,
 }
@@ -38,6 +46,8 @@ pub struct Outcome {
 struct Subject {
     /// The fields that rules may change, by their names in the API.
     node: Map<String, Value>,
+    ports: Ports,
+    calls: Vec<WebCall>,
     inventory: Value,
     plugin_data: Map<String, Value>,
     /// What actions of type `log` have said.
@@ -47,7 +57,7 @@ struct Subject {
 }
 
 impl Subject {
-    fn of(node: &NodeRecord, inventory: &Json) -> Self {
+    fn of(node: &NodeRecord, inventory: &Json, ports: Ports) -> Self {
         let object = |json: &Json| Value::Object(json.to_map());
         let kept = |name: &str| {
             let text = node.kept.get(name);
@@ -74,6 +84,8 @@ impl Subject {
                 Value::Object(map) => map,
                 _ => Map::new(),
             },
+            ports,
+            calls: Vec::new(),
             inventory: object(inventory),
             plugin_data: Map::new(),
             log: Vec::new(),
@@ -133,22 +145,24 @@ fn edit(name: &str, value: &Value) -> Result<NodeEdit, String> {
     })
 }
 
-/// Applies all rules to a node that was inspected. `node` has the properties that the inspection found, and `plugin_data` is what
-/// else is known.
+/// Applies the rules among `objects` to a node that was inspected. `node` has the properties that the inspection found, and
+/// `plugin_data` is what else is known.
 ///
 /// # Errors
 /// Why the inspection has failed: a rule wants that, or cannot be carried out.
-pub fn apply(
-    rules: &[Arc<Object>],
+pub(crate) fn apply(
+    objects: &[Arc<Object>],
     node: &NodeRecord,
     inventory: &Json,
     plugin_data: Map<String, Value>,
+    ports: Ports,
 ) -> Result<Outcome, String> {
-    let mut subject = Subject::of(node, inventory);
+    let mut subject = Subject::of(node, inventory, ports);
     subject.plugin_data = plugin_data;
     let before = subject.node.clone();
-    let mut rules: Vec<_> = rules
+    let mut rules: Vec<_> = objects
         .iter()
+        .filter(|object| object.kind == Kind::InspectionRule)
         .map(|rule| (rule.id, Value::Object(rule.body.to_map())))
         .collect();
     rules.sort_by_key(|(_, rule)| std::cmp::Reverse(rule["priority"].as_i64().unwrap_or(0)));
@@ -196,6 +210,8 @@ pub fn apply(
     }
     Ok(Outcome {
         edits,
+        port_edits: subject.ports.edits()?,
+        calls: subject.calls,
         plugin_data: subject.plugin_data,
     })
 }

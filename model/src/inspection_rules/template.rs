@@ -18,7 +18,7 @@ pub(super) fn fill(
     left: &Cell<usize>,
 ) -> Result<Value, String> {
     Ok(match value {
-        Value::String(text) => fill_text(text, view, left)?,
+        Value::String(text) => fill_text(text, view, left, |shown| shown)?,
         Value::Array(items) => {
             let items = items.iter().map(|item| fill(item, view, left));
             Value::Array(items.collect::<Result<_, _>>()?)
@@ -33,7 +33,27 @@ pub(super) fn fill(
     })
 }
 
-fn fill_text(text: &str, view: &Map<String, Value>, left: &Cell<usize>) -> Result<Value, String> {
+/// Fills the places behind the host of a URL. What is inserted is percent-encoded, so it adds no parameter and no part to the path.
+pub(super) fn fill_url(url: &str, view: &Map<String, Value>) -> Result<String, String> {
+    let filled = fill_text(url, view, &Cell::new(INSERTED_BYTES_MAX), |shown| {
+        let encoded = shown.bytes().map(|byte| {
+            if byte.is_ascii_alphanumeric() || (b"-_.".contains(&byte) && shown != "..") {
+                char::from(byte).to_string()
+            } else {
+                format!("%{byte:02X}")
+            }
+        });
+        encoded.collect()
+    })?;
+    Ok(filled.as_str().unwrap_or_default().to_owned())
+}
+
+fn fill_text(
+    text: &str,
+    view: &Map<String, Value>,
+    left: &Cell<usize>,
+    encode: fn(String) -> String,
+) -> Result<Value, String> {
     let mut filled = String::new();
     let mut rest = text;
     while let Some(at) = rest.find(['{', '}']) {
@@ -69,7 +89,7 @@ fn fill_text(text: &str, view: &Map<String, Value>, left: &Cell<usize>) -> Resul
         if filled.is_empty() && before.is_empty() && after.is_empty() && rest.len() == text.len() {
             return Ok(value.clone());
         }
-        filled.push_str(&shown);
+        filled.push_str(&encode(shown));
         rest = after;
     }
     filled.push_str(rest);

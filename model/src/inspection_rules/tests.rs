@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::ids::{NodeId, WallMs};
-use crate::object::Kind;
 use uuid::Uuid;
 
 fn rule(number: u128, body: Value) -> Arc<Object> {
@@ -35,6 +34,7 @@ fn applied(rules: &[Value]) -> Result<Outcome, String> {
         &node(),
         &inventory(),
         Map::new(),
+        Ports::default(),
     )
 }
 
@@ -201,7 +201,12 @@ fn what_cannot_be_done_fails_with_the_rule_and_the_reason() {
     let large = applied(&[json!({"actions": actions})]).expect_err("it is too much");
     assert!(large.contains("262144 bytes"), "{large}");
     for action in [
-        json!({"op": "api-call", "args": {"url": "http://192.0.2.1"}}),
+        json!({"op": "api-call", "args": {"url": "http://{inventory[hostname]}/"}}),
+        json!({"op": "api-call", "args": {"url": "file:///a"}}),
+        json!({"op": "api-call", "args": {"url": "http://a.test", "timeout": 61}}),
+        json!({"op": "api-call", "args": {"url": "http://a.test", "headers": ["a"]}}),
+        json!({"op": "api-call", "args": {"url": "http://a.test", "proxies": {}}}),
+        json!({"op": "del-port-attribute", "args": {"port_id": "a", "path": "/address"}}),
         json!({"op": "set-attribute", "args": {"path": "/power_state", "value": "power on"}}),
         json!({"op": "set-attribute", "args": {"path": "/extra/a"}}),
         json!({"op": "fail", "args": {"msg": "", "why": ""}}),
@@ -209,4 +214,20 @@ fn what_cannot_be_done_fails_with_the_rule_and_the_reason() {
         check_action(&action).expect_err("refused when the rule is made");
     }
     check_condition(&json!({"op": "matches", "args": ["a", "("]})).expect_err("no expression");
+}
+
+#[test]
+fn requests_are_few_and_what_a_machine_says_is_encoded_in_them() {
+    let calls = |items: Value| {
+        let action = json!({"op": "api-call", "args": ["http://a.test/{item}?a=1"], "loop": items});
+        applied(&[json!({"actions": [action]})]).map(|outcome| outcome.calls)
+    };
+    let one = calls(json!(["a b/c?d"])).expect("a request");
+    assert_eq!(&*one[0].url, "http://a.test/a%20b%2Fc%3Fd?a=1");
+    assert!(calls(json!(vec![1; 9])).unwrap_err().contains("8 requests"));
+    assert!(
+        calls(json!(["a".repeat(9000)]))
+            .unwrap_err()
+            .contains("8192 bytes")
+    );
 }

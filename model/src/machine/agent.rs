@@ -4,6 +4,9 @@ use super::job::FirmwareSource;
 use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
 
 /// A sequence of steps.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -65,6 +68,26 @@ pub enum AgentCall {
     /// Fetch and check firmware, so that the BMC can get it from this conductor.
     #[serde(serialize_with = "Since::<2>::variant")]
     PrepareFirmware(FirmwareSource),
+    /// Send the request of an inspection rule. Unlike the others, it is done each time that it is asked for.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    CallWeb(Box<WebCall>),
+}
+
+/// A GET request that an inspection rule asks for. Its address and headers may be secret.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct WebCall {
+    /// Where it goes.
+    pub url: Box<str>,
+    /// Its headers.
+    pub headers: BTreeMap<String, String>,
+    /// How long the answer may take.
+    pub timeout: Duration,
+}
+
+impl fmt::Debug for WebCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WebCall").finish_non_exhaustive()
+    }
 }
 
 /// To whose networks a machine is connected.
@@ -92,6 +115,7 @@ impl AgentCall {
             Self::Connect(_) => "connect to networks",
             Self::FindVif(_) => "look up a VIF",
             Self::PrepareFirmware(_) => "fetch and check firmware",
+            Self::CallWeb(_) => "api-call of an inspection rule",
         }
     }
 }

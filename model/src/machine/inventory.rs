@@ -14,6 +14,7 @@ impl Inventory {
     pub fn from_agent(found: &Value) -> Option<Self> {
         let list = |key: &str| found.get(key).and_then(Value::as_array);
         let cards = list("interfaces")?;
+        let port = |card: &Value| FoundPort::of_card(card, &card["lldp"]);
         let has_cable = |card: &&Value| card["has_carrier"] == true;
         let mut ports: Vec<FoundPort> = cards.iter().filter(has_cable).filter_map(port).collect();
         if ports.is_empty() {
@@ -45,30 +46,35 @@ impl Inventory {
     }
 }
 
-/// A network card, and the switch port that its switch has told of itself (LLDP, IEEE 802.1AB). The agent listens for that if its
-/// kernel has the parameter `ipa-collect-lldp=1`.
-fn port(card: &Value) -> Option<FoundPort> {
-    let mac = card["mac_address"].as_str().filter(|mac| is_mac(mac))?;
-    let mac = mac.to_ascii_lowercase();
-    let told = |kind: u64| {
-        let values = card["lldp"].as_array()?.iter();
-        let mut values = values.filter(|value| value[0].as_u64() == Some(kind));
-        let hex = values.next()?[1].as_str()?;
-        HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()
-    };
-    let (switch, port) = (told(1).and_then(name), told(2).and_then(name));
-    let mut link = Map::new();
-    if let (Some(switch), Some(port)) = (switch, port) {
-        link.insert("switch_id".to_owned(), switch.into());
-        link.insert("port_id".to_owned(), port.into());
-        if let Some(system) = told(5).and_then(|name| String::from_utf8(name).ok()) {
-            link.insert("switch_info".to_owned(), system.into());
+impl FoundPort {
+    /// A network card, and the switch port that its switch has told of itself (LLDP, IEEE 802.1AB). The agent listens for that if its
+    /// kernel has the parameter `ipa-collect-lldp=1`.
+    pub(crate) fn of_card(card: &Value, lldp: &Value) -> Option<Self> {
+        let mac = card["mac_address"].as_str().filter(|mac| is_mac(mac))?;
+        let mac = mac.to_ascii_lowercase();
+        let told = |kind: u64| {
+            // One frame has no room for more.
+            let values = lldp.as_array()?.iter().take(256);
+            let mut values = values.filter(|value| value[0].as_u64() == Some(kind));
+            let hex = values.next()?[1].as_str();
+            // A name has 255 bytes at most, after its subtype.
+            let hex = hex.filter(|hex| hex.len() <= 512)?;
+            HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()
+        };
+        let (switch, port) = (told(1).and_then(name), told(2).and_then(name));
+        let mut link = Map::new();
+        if let (Some(switch), Some(port)) = (switch, port) {
+            link.insert("switch_id".to_owned(), switch.into());
+            link.insert("port_id".to_owned(), port.into());
+            if let Some(system) = told(5).and_then(|name| String::from_utf8(name).ok()) {
+                link.insert("switch_info".to_owned(), system.into());
+            }
         }
+        Some(Self {
+            mac: mac.into(),
+            link: Json::from_map(&link),
+        })
     }
-    Some(FoundPort {
-        mac: mac.into(),
-        link: Json::from_map(&link),
-    })
 }
 
 fn is_mac(text: &str) -> bool {

@@ -3,13 +3,17 @@
 
 use super::edit::NodeEdit;
 use super::record::NodeRecord;
-use crate::command::DiscoveredNode;
+use crate::command::{DiscoveredNode, PortEdit};
 use crate::hardware::PowerDriver;
+use crate::inspection::cards::Cards;
+use crate::inspection::options::InspectionOptions;
+use crate::inspection::{hooks, report};
 use crate::inspection_rules;
 use crate::json::Json;
-use crate::machine::Inventory;
+use crate::machine::{FoundPort, Inventory, WebCall};
 use crate::node::boot;
 use crate::object::Object;
+use serde::Serialize;
 use serde_json::{Map, Value};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,26 +21,64 @@ use std::sync::Arc;
 /// Half of what one change of the state may take. Inventories of large machines have some 100 KiB.
 const FINDINGS_BYTES_MAX: usize = 512 << 10;
 
+/// The most for all that an inspection changes. One change of the state takes 1 MiB, and a larger one would never be stored.
+const CHANGES_BYTES_MAX: usize = 896 << 10;
+
+/// What an inspection decides on, besides the node.
+#[derive(Clone, Copy)]
+pub struct Evidence<'a> {
+    /// `[inspector]`
+    pub options: &'a InspectionOptions,
+    /// The rules, and the ports and former inventory of the node.
+    pub objects: &'a [Arc<Object>],
+    /// What the machine is made of.
+    pub found: &'a Inventory,
+    /// What the collectors of its agent have sent.
+    pub collected: &'a Json,
+}
+
 /// What an inspection changes.
-pub(super) struct Inspected {
+#[derive(Serialize)]
+pub struct Inspected {
     /// `properties` of the node.
-    pub(super) properties: Json,
+    pub properties: Json,
     /// What inspection rules have decided.
-    pub(super) decided: Vec<NodeEdit>,
+    pub decided: Vec<NodeEdit>,
     /// What is kept as the inventory.
-    pub(super) inventory: Json,
+    pub inventory: Json,
+    /// The cards that get a port.
+    pub ports: Vec<FoundPort>,
+    /// What changes of the ports then.
+    pub port_edits: Vec<PortEdit>,
+    /// The requests that rules ask for.
+    pub calls: Vec<WebCall>,
 }
 
 impl Inspected {
-    /// The error is fit for `last_error`.
-    pub(super) fn of(
+    /// Runs the hooks, then the rules.
+    ///
+    /// # Errors
+    /// Why the inspection fails, fit for `last_error`.
+    pub fn of(
         node: &NodeRecord,
-        rules: &[Arc<Object>],
-        found: &Inventory,
+        evidence: Evidence<'_>,
         is_discovered: bool,
     ) -> Result<Self, String> {
+        let Evidence {
+            options,
+            objects,
+            found,
+            collected,
+        } = evidence;
+        let document = Value::Object(found.document.to_map());
+        let mut known = collected.to_map();
+        // Rules and operators rely on these being baton's own words.
+        known.remove("inspection_rules");
+        known.remove("auto_discovered");
         let mut properties = node.properties.to_map();
         describe(&mut properties, found);
+        hooks::run(options, objects, &document, &mut known, &mut properties)?;
+        let cards = Cards::of(options, &document, &found.ports, &mut known)?;
         // What Ironic's `ESSENTIAL_PROPERTIES` demands, besides the architecture, which it takes as it is.
         if properties.get("memory_mb").is_none_or(Value::is_null) {
             return Err(format!(
@@ -50,10 +92,9 @@ impl Inspected {
             ..node.clone()
         };
         // Rules for new machines ask for it, as in Ironic.
-        let known = is_discovered.then(|| ("auto_discovered".to_owned(), Value::Bool(true)));
-        let known = known.into_iter().collect();
-        let outcome = inspection_rules::apply(rules, &described, &found.document, known)?;
-        let document = Value::Object(found.document.to_map());
+        known.extend(is_discovered.then(|| ("auto_discovered".to_owned(), Value::Bool(true))));
+        let ports = cards.ports(objects);
+        let outcome = inspection_rules::apply(objects, &described, &found.document, known, ports)?;
         let inventory = Json::from_map(&Map::from_iter([
             ("inventory".to_owned(), document),
             ("plugin_data".to_owned(), outcome.plugin_data.into()),
@@ -64,11 +105,25 @@ impl Inspected {
                 "the inventory takes {bytes} bytes, and at most {FINDINGS_BYTES_MAX} are kept"
             ));
         }
-        Ok(Self {
+        let all = Self {
             properties,
             decided: outcome.edits,
             inventory,
-        })
+            ports: cards.added,
+            port_edits: outcome.port_edits,
+            calls: outcome.calls,
+        };
+        let text = serde_json::to_string(&all).unwrap_or_default();
+        if !report::is_storable(&text) {
+            return Err("the findings are nested too deeply, or have a reserved key".to_owned());
+        }
+        let bytes = text.len();
+        if bytes > CHANGES_BYTES_MAX {
+            return Err(format!(
+                "inventory, properties and ports take {bytes} bytes, and at most {CHANGES_BYTES_MAX} are kept"
+            ));
+        }
+        Ok(all)
     }
 }
 
@@ -83,16 +138,12 @@ pub fn bmc_of(found: &Inventory) -> Option<IpAddr> {
 }
 
 /// Makes `node` the node of a machine that nobody has enrolled. Its BMC is known by its address only; inspection rules can set
-/// the rest.
+/// the rest. Their requests are not sent, since everybody can have a machine discovered.
 ///
 /// # Errors
 /// Why it cannot be enrolled.
-pub fn discovered(
-    mut node: NodeRecord,
-    rules: &[Arc<Object>],
-    found: &Inventory,
-) -> Result<DiscoveredNode, String> {
-    let bmc = bmc_of(found);
+pub fn discovered(mut node: NodeRecord, evidence: Evidence<'_>) -> Result<DiscoveredNode, String> {
+    let bmc = bmc_of(evidence.found);
     let place = match (PowerDriver::of(&node), bmc) {
         (PowerDriver::Ipmi, Some(bmc)) => Some(("ipmi_address", bmc.to_string())),
         (PowerDriver::Redfish, Some(IpAddr::V6(bmc))) => {
@@ -105,7 +156,7 @@ pub fn discovered(
         let info = Map::from_iter([(key.to_owned(), address.into())]);
         node.driver_info = Json::from_map(&info);
     }
-    let findings = Inspected::of(&node, rules, found, true)?;
+    let findings = Inspected::of(&node, evidence, true)?;
     node.properties = findings.properties;
     for edit in findings.decided {
         edit.check(&node)
@@ -115,7 +166,8 @@ pub fn discovered(
     Ok(DiscoveredNode {
         node,
         inventory: findings.inventory,
-        ports: found.ports.clone(),
+        ports: findings.ports,
+        port_edits: findings.port_edits,
     })
 }
 
@@ -155,6 +207,27 @@ mod tests {
     use uuid::Uuid;
 
     #[test]
+    fn what_cannot_be_stored_is_refused() {
+        let reserved = "$serde_json::private::RawValue";
+        let long = "a".repeat(300 << 10);
+        for (name, error) in [(reserved, "reserved key"), (&long, "are kept")] {
+            let sent = Map::from_iter([(name.to_owned(), json!(1))]);
+            assert!(report::kept(Some(sent)).to_map().keys().eq(["error"]));
+            let card = json!({"name": name, "mac_address": "52:54:00:00:00:01"});
+            let sent = json!({"interfaces": [card], "memory": {"physical_mb": 1}});
+            let found = Inventory::from_agent(&sent).expect("an inventory");
+            let evidence = Evidence {
+                options: &InspectionOptions::default(),
+                objects: &[],
+                found: &found,
+                collected: &Json::EMPTY,
+            };
+            let node = NodeRecord::new(NodeId(Uuid::nil()), "ipmi".into(), WallMs(0));
+            assert!(discovered(node, evidence).unwrap_err().contains(error));
+        }
+    }
+
+    #[test]
     fn the_bmc_of_a_discovered_machine_is_known_by_its_address() {
         let address = |driver: &str, v4: &str, v6: &str| {
             let mut node = NodeRecord::new(NodeId(Uuid::nil()), driver.into(), WallMs(0));
@@ -164,7 +237,13 @@ mod tests {
                 "bmc_address": v4, "bmc_v6address": v6,
             });
             let found = Inventory::from_agent(&sent).expect("an inventory");
-            let found = discovered(node, &[], &found).expect("a node");
+            let evidence = Evidence {
+                options: &InspectionOptions::default(),
+                objects: &[],
+                found: &found,
+                collected: &Json::EMPTY,
+            };
+            let found = discovered(node, evidence).expect("a node");
             Value::Object(found.node.driver_info.to_map())
         };
         let ipmi = json!({"ipmi_address": "10.0.0.9"});

@@ -39,8 +39,8 @@ pub struct Context<'a> {
     pub parent: Option<Parent>,
     /// How long machines like this one usually take until their deploy agent calls, if that is known.
     pub usual_boot: Option<Duration>,
-    /// What operators have written for the work at hand: the rules for the findings of an inspection, the runbook of automated
-    /// cleaning.
+    /// The objects that the work at hand reads: the [inputs](crate::inspection::report::inputs) of an inspection, the runbook of
+    /// automated cleaning.
     pub written: &'a [Arc<Object>],
     /// The feature level of the cluster.
     pub level: u32,

@@ -2,6 +2,7 @@
 
 use super::steps::CleaningRunbooks;
 use crate::hardware::Provided;
+use crate::inspection::options::InspectionOptions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -36,6 +37,8 @@ pub struct Knobs {
     pub node_history: bool,
     /// How long a node may wait for its ramdisk or for an asynchronous step.
     pub waits: WaitLimits,
+    /// `[inspector]`
+    pub inspection: InspectionOptions,
     /// Delay of every call of the fake power interface (`[fake]power_delay`).
     pub fake_delay: RandomDelay,
     /// How often a change of the boot device is tried.
@@ -172,6 +175,7 @@ impl Default for Knobs {
             automated_clean: true,
             node_history: true,
             waits: WaitLimits::default(),
+            inspection: InspectionOptions::default(),
             fake_delay: RandomDelay::default(),
             boot_tries: BootTries::default(),
             limits: Limits::default(),

@@ -20,6 +20,7 @@ mod tests;
 
 use crate::ids::{NodeId, Revision, WallMs};
 use crate::json::Json;
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::fmt;
@@ -66,11 +67,14 @@ pub enum Kind {
     Bios,
     /// The firmware components of a node by their names; its id is the node's.
     Firmware,
+    /// What the running inspection of a node has stored; its id is the node's.
+    #[serde(serialize_with = "Since::<2>::unit_variant")]
+    Report,
 }
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Port,
         Self::Portgroup,
         Self::Chassis,
@@ -84,6 +88,7 @@ impl Kind {
         Self::Inventory,
         Self::Bios,
         Self::Firmware,
+        Self::Report,
     ];
 
     /// The noun of messages, as in `Port X could not be found.`
@@ -103,6 +108,7 @@ impl Kind {
             Self::Inventory => "Node inventory record",
             Self::Bios => "BIOS settings",
             Self::Firmware => "Firmware components",
+            Self::Report => "Inspection report",
         }
     }
 }
@@ -188,7 +194,8 @@ impl Object {
             | Kind::History
             | Kind::Inventory
             | Kind::Bios
-            | Kind::Firmware => None,
+            | Kind::Firmware
+            | Kind::Report => None,
         }
     }
 }

@@ -76,7 +76,8 @@ pub(crate) fn check_replace(
             | Kind::History
             | Kind::Inventory
             | Kind::Bios
-            | Kind::Firmware => {}
+            | Kind::Firmware
+            | Kind::Report => {}
         }
     }
     Ok(())
@@ -142,7 +143,8 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
         | Kind::History
         | Kind::Inventory
         | Kind::Bios
-        | Kind::Firmware => {}
+        | Kind::Firmware
+        | Kind::Report => {}
     }
     check_lock(state, node)
 }

@@ -30,7 +30,7 @@ pub(super) async fn run(
         .get("ipa-api-url")
         .ok_or("the kernel has no ipa-api-url")?;
     let found = match kernel.get("ipa-inspection-callback-url") {
-        Some(url) => inspect(guest, url, version).await,
+        Some(url) => inspect(guest, kernel, url, version).await,
         None => None,
     };
     let token = kernel.get("ipa-agent-token");
@@ -55,8 +55,8 @@ fn inventory(guest: &Guest) -> Value {
     let machine = guest.shared.info(guest.number);
     let bmc = machine.and_then(|machine| machine.ipmi).map(|bmc| bmc.ip());
     json!({
-        "interfaces": guest.macs().iter().map(|mac| json!({
-            "name": "eth0", "mac_address": mac, "has_carrier": true,
+        "interfaces": guest.macs().iter().enumerate().map(|(card, mac)| json!({
+            "name": format!("eth{card}"), "mac_address": mac, "has_carrier": true,
         })).collect::<Vec<_>>(),
         "cpu": {"count": 8, "architecture": "x86_64"},
         "disks": [{"name": "/dev/sda", "size": 100u64 << 30}],
@@ -68,8 +68,18 @@ fn inventory(guest: &Guest) -> Value {
 }
 
 /// Tells what the machine is made of, and learns which node it is. If nobody wants to know, it looks its node up all the same.
-async fn inspect(guest: &Guest, url: &str, version: AgentVersion) -> Option<String> {
-    let inventory = json!({ "inventory": inventory(guest) });
+async fn inspect(
+    guest: &Guest,
+    kernel: &Kernel,
+    url: &str,
+    version: AgentVersion,
+) -> Option<String> {
+    let mut inventory = json!({ "inventory": inventory(guest) });
+    let collectors = kernel.get("ipa-inspection-collectors").unwrap_or_default();
+    if collectors.contains("pci-devices") {
+        inventory["pci_devices"] =
+            json!([{"vendor_id": "10de", "product_id": "1eb8", "bus": "0000:3b:00.0"}]);
+    }
     let declares = version.declares_inventory();
     let (_, body) = ask(Method::POST, url, Some(&inventory), declares)
         .await

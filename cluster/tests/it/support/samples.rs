@@ -353,6 +353,7 @@ fn commands() -> Vec<Command> {
             node: node(),
             inventory: Json::parse("{\"inventory\": {}}").unwrap(),
             ports: vec!["52:54:00:aa:00:01".into()],
+            port_edits: Vec::new(),
         })),
     ]
 }
@@ -377,6 +378,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
             | Command::DeadLetters(_)
             | Command::EventsRelease(_)
             | Command::RaiseLevel(_)
+            | Command::NodeReport(_)
             | Command::NodeDiscover(_) => command.name(),
             #[cfg(feature = "next-version")]
             Command::NextVersion(_) => command.name(),

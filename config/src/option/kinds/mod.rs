@@ -2,12 +2,14 @@
 
 mod composed;
 mod durations;
+mod inspection;
 mod notations;
 mod plain;
 mod transport_url;
 mod vlans;
 
 pub use durations::{Interval, Millis, Seconds};
+pub use inspection::{Devices, NamedSubnet};
 pub use notations::{FakeDelay, Group, HostPort, Peer, PortRange};
 pub(crate) use transport_url::AMQP_NAME_MAX;
 pub use transport_url::{TransportHost, TransportUrl};

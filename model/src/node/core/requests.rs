@@ -235,6 +235,7 @@ impl NodeCore {
 
     fn check(&self, context: Context<'_>, request: &NodeRequest) -> Result<(), Refused> {
         let rules = Rules {
+            allows_unmanaged: context.knobs.inspection.allows_unmanaged,
             parent: context.parent,
             wait_step_max: Some(context.knobs.limits.wait_step_seconds),
             provided: context.knobs.provided,

@@ -263,7 +263,7 @@ impl World {
             written: Vec::leak(self.written()),
             knobs: Box::leak(Box::new(self.knobs.clone())),
             host: "one",
-            chance: [7; 6],
+            chance: [self.index; 6],
         }
     }
 
@@ -275,8 +275,7 @@ impl World {
         {
             return runbooks.find(objects, node).into_iter().collect();
         }
-        let rules = objects.after(Kind::InspectionRule, None);
-        rules.map(Arc::clone).collect()
+        crate::inspection::report::inputs(objects, node)
     }
 
     fn commit(&mut self, command: Command) -> Reply {

@@ -4,6 +4,7 @@
 use super::{LockEntry, Next, NodeView, Rules, Step, by};
 use crate::command::NodeChange;
 use crate::hardware::{PowerDriver, Provided, Slot, Validation, validate};
+use crate::inspection::report::is_inspected;
 use crate::json::Json;
 use crate::machine::{AgentCall, BmcCommand, BootDevice, BootOrder, Call, Network, PowerAction};
 use crate::node::boot;
@@ -13,6 +14,7 @@ use crate::node::provision::{ProvisionState, Verb};
 use crate::node::ramdisk::{BOOTS_MAX, BootWay, Ramdisk, boots_from_volume, own_medium};
 use crate::node::record::NodeRecord;
 use crate::node::steps::forget_ramdisk;
+use crate::object::Kind;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -70,13 +72,34 @@ pub(super) fn check(
     Ok(())
 }
 
+/// Whether the machine is inspected with a ramdisk from the site's own PXE servers, because baton cannot give it one. The agent must
+/// look its token up then, which that of a node with virtual media may not.
+fn is_unmanaged(view: NodeView<'_>) -> bool {
+    let (node, knobs) = (view.node, view.context.knobs);
+    if !knobs.inspection.allows_unmanaged || !is_inspected(node) || knobs.files_url.is_none() {
+        return false;
+    }
+    let has_port = view
+        .context
+        .written
+        .iter()
+        .any(|one| one.kind == Kind::Port);
+    let is_bad = matches!(
+        validate(node, Slot::Boot, knobs.provided),
+        Validation::Bad(_)
+    );
+    BootWay::of(node).is_none_or(|way| way == BootWay::Network && (is_bad || !has_port))
+}
+
 /// What has to be done until the agent is there; `None` once it has called.
 pub(super) fn bring(view: NodeView<'_>) -> Option<Next> {
     let node = view.node;
     let Some(ramdisk) = Ramdisk::of(node) else {
         // What is missing is told before the machine is switched off.
         let knobs = view.context.knobs;
-        if let Validation::Bad(reason) = validate(node, Slot::Boot, knobs.provided) {
+        if let Validation::Bad(reason) = validate(node, Slot::Boot, knobs.provided)
+            && !is_unmanaged(view)
+        {
             return Some(Next::Fail(reason.into()));
         }
         return Some(begin_boot(view, 0, Vec::new()));
@@ -125,6 +148,10 @@ pub(super) fn connect(view: NodeView<'_>, network: Network) -> Option<Step> {
 /// Has the machine boot the ramdisk.
 fn boot_steps(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Step>, String> {
     let node = view.node;
+    if is_unmanaged(view) {
+        let order = boot_from(node, BootDevice::Pxe, false).map(Step::Send);
+        return Ok(restart(view, Vec::new(), None, order));
+    }
     let way = BootWay::of(node).ok_or_else(|| {
         let boot = &node.interfaces.boot;
         format!(

@@ -4,10 +4,11 @@
 use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent, by};
 use crate::command::NodeChange;
 use crate::hardware::{PowerDriver, Slot, fake};
-use crate::machine::{AgentCall, Answer, BootState, Call, Inventory, Network};
+use crate::inspection::report::Report;
+use crate::machine::{AgentCall, Answer, BootState, Call, Inventory, Network, WebCall};
 use crate::node::boot;
 use crate::node::edit::{NodeEdit, Refused};
-use crate::node::inspected::Inspected;
+use crate::node::inspected::{Evidence, Inspected};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
@@ -23,6 +24,9 @@ impl WorkKind for Inspect {
             "fake" => Ok(()),
             // The machine is reached as its power interface reaches it.
             "redfish" if PowerDriver::of(node) == PowerDriver::Redfish => Ok(()),
+            "agent" if rules.allows_unmanaged => {
+                agent::check(node, rules, "inspection", &[Slot::Power])
+            }
             "agent" => agent::check(node, rules, "inspection", &[Slot::Power, Slot::Inspect]),
             _ => Err(boot::unsupported(node, "inspect")),
         }
@@ -37,6 +41,10 @@ impl WorkKind for Inspect {
         if let Some(error) = fake::failure(view.node, inspect, "inspect") {
             return Next::Fail(error);
         }
+        let calls = Report::among(view.context.written).calls;
+        if !calls.is_empty() {
+            return send(view, calls);
+        }
         match inspect {
             "redfish" => Next::Do(vec![Step::ask(Call::ReadInventory)]),
             // The agent had told all, and the result was not stored.
@@ -45,13 +53,7 @@ impl WorkKind for Inspect {
             }
             "agent" => agent::bring(view).unwrap_or_else(|| {
                 let inventory = agent::ask(view, AgentCall::ReadInventory);
-                let end = (!agent::stays(view)).then(|| agent::end(view, Network::Nothing));
-                Next::Do(
-                    [inventory]
-                        .into_iter()
-                        .chain(end.into_iter().flatten())
-                        .collect(),
-                )
+                Next::Do([inventory].into_iter().chain(leave(view)).collect())
             }),
             _ => self.end(view, None),
         }
@@ -63,7 +65,7 @@ impl WorkKind for Inspect {
         }
         match told {
             Some(Answer::Inventory(found)) => inspected(view, &found),
-            _ => Next::Done(vec![by(Verb::Done)]),
+            _ => done(Vec::new(), Report::among(view.context.written).decided),
         }
     }
 
@@ -80,10 +82,40 @@ impl WorkKind for Inspect {
     }
 }
 
+/// What is done to the machine when its agent has told all.
+fn leave(view: NodeView<'_>) -> Vec<Step> {
+    if agent::stays(view) {
+        Vec::new()
+    } else if view.context.knobs.inspection.leaves_on {
+        let network = agent::connect(view, Network::Nothing);
+        agent::eject(view.node).into_iter().chain(network).collect()
+    } else {
+        agent::end(view, Network::Nothing)
+    }
+}
+
+/// Sends the requests of rules, none of them twice.
+fn send(view: NodeView<'_>, calls: Vec<WebCall>) -> Next {
+    if view.taken_over {
+        let text = "the conductor failed during the api-call of an inspection rule, which is not repeated; inspect the node again";
+        return Next::Fail(text.to_owned());
+    }
+    let step = |call| Step::ask(Call::Agent(AgentCall::CallWeb(Box::new(call))));
+    Next::Do(calls.into_iter().map(step).collect())
+}
+
 /// The machine has told what it is made of.
 fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     let node = view.node;
-    let findings = match Inspected::of(node, view.context.written, found, false) {
+    let (options, objects) = (&view.context.knobs.inspection, view.context.written);
+    let collected = &Report::among(objects).collected;
+    let evidence = Evidence {
+        options,
+        objects,
+        found,
+        collected,
+    };
+    let findings = match Inspected::of(node, evidence, false) {
         Ok(findings) => findings,
         Err(reason) => return Next::Fail(reason),
     };
@@ -93,21 +125,40 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
             kind: ObjectKind::Inventory,
             body: findings.inventory,
         },
-        NodeChange::Ports(found.ports.clone()),
+        NodeChange::Ports(findings.ports),
     ];
+    if !findings.port_edits.is_empty() {
+        changes.push(NodeChange::PortEdits(findings.port_edits));
+    }
     let boots = BootState {
         mode: found.boot_mode,
         ..BootState::default()
     };
     changes.extend(boot::change(node, boots));
     if let Some(forgotten) = forget_ramdisk(node).filter(|_| !agent::stays(view)) {
-        // The machine was switched off when its agent had told all.
-        changes.extend([
-            forgotten,
-            view.power(Some(PowerState::Off), PowerCause::Step),
-        ]);
+        changes.push(forgotten);
+        if !options.leaves_on {
+            changes.push(view.power(Some(PowerState::Off), PowerCause::Step));
+        }
     }
+    if findings.calls.is_empty() {
+        return done(changes, findings.decided);
+    }
+    // Whoever is called can read the findings, and the next conductor knows that requests may have left.
+    let report = Report {
+        calls: findings.calls,
+        decided: findings.decided,
+        ..Report::default()
+    };
+    changes.push(NodeChange::Findings {
+        kind: ObjectKind::Report,
+        body: report.body(),
+    });
+    Next::Note(changes)
+}
+
+fn done(mut changes: Vec<NodeChange>, decided: Vec<NodeEdit>) -> Next {
     changes.push(by(Verb::Done));
-    changes.extend(findings.decided.into_iter().map(NodeChange::Edit));
+    changes.extend(decided.into_iter().map(NodeChange::Edit));
     Next::Done(changes)
 }

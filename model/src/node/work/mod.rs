@@ -220,6 +220,8 @@ pub struct Rules {
     pub wait_step_max: Option<u32>,
     /// What the configuration provides.
     pub provided: Provided,
+    /// Whether a machine may be inspected with a ramdisk that baton does not have.
+    pub allows_unmanaged: bool,
 }
 
 /// What enters the log together with the lock.

@@ -23,6 +23,8 @@ pub(super) struct Agent {
     prepared: u32,
     finished: u32,
     pub(super) rescued: u32,
+    /// Requests of inspection rules.
+    pub(super) web_calls: u32,
     /// The step that fails.
     pub(super) fails: Option<&'static str>,
     /// To which networks the machine was connected, one after another.
@@ -75,6 +77,14 @@ impl Agent {
             }
             AgentCall::Connect(network) => self.connected.push(*network),
             AgentCall::FindVif(_) => {}
+            AgentCall::CallWeb(_) => {
+                self.web_calls += 1;
+                match self.fails {
+                    Some("web") => return Err(AgentFailure::never("HTTP 500").into()),
+                    Some("slow web") => return Ok(Answer::Running("no answer yet".into())),
+                    _ => {}
+                }
+            }
             AgentCall::PrepareFirmware(_) => return Ok(Answer::FirmwareFile(Default::default())),
             AgentCall::ReadInventory => {
                 return Ok(Answer::Inventory(Box::new(Inventory {

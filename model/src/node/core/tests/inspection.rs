@@ -259,3 +259,134 @@ fn rules_of_users_are_applied_to_what_an_inspection_finds() {
     assert_eq!(world.record().resource_class.as_deref(), Some("cpus-32"));
     assert_eq!(world.properties()["rack"], 65_536);
 }
+
+impl World {
+    fn with_agent(edit: impl FnOnce(&mut NodeRecord)) -> Self {
+        Self::deployable(|node| {
+            node.provision_state = ProvisionState::Manageable;
+            node.interfaces.inspect = "agent".into();
+            edit(node);
+        })
+    }
+
+    fn with_actions(actions: Value) -> Self {
+        let mut world = Self::new(redfish);
+        world.inventory = inventory();
+        let mut rule = Object::new(Kind::InspectionRule, NODE.0, WallMs(0));
+        rule.body = deployment::object(json!({ "actions": actions }));
+        world.commit(Command::Object(ObjectCommand::Create(Box::new(rule))));
+        world
+    }
+
+    fn stored(&self, kind: Kind) -> Option<Value> {
+        let mut all = self.state.objects().of_node(NODE, kind, None);
+        all.next().map(|first| first.body.to_map().into())
+    }
+}
+
+#[test]
+fn the_first_report_of_the_last_boot_counts() {
+    let mut world = World::with_agent(|_| {});
+    let report = |world: &mut World, number: u32| {
+        let sent = deployment::object(json!({"number": number, "auto_discovered": true}));
+        world.commit(Command::NodeReport((NODE, sent)));
+    };
+    report(&mut world, 1);
+    assert_eq!(world.stored(Kind::Report), None);
+    world.inspect();
+    world.advance(Duration::from_secs(5));
+    report(&mut world, 2);
+    world.rebuild();
+    world.advance(Duration::from_secs(60));
+    report(&mut world, 3);
+    report(&mut world, 4);
+    world.agent_calls();
+    world.advance(Duration::from_secs(5));
+    let kept = world.stored(Kind::Inventory).expect("an inventory");
+    assert_eq!(kept["plugin_data"]["number"], 3);
+    assert_eq!(kept["plugin_data"].get("auto_discovered"), None);
+    assert_eq!(world.stored(Kind::Report), None);
+}
+
+#[test]
+fn a_machine_boots_the_ramdisk_of_the_site_and_stays_on_if_that_is_configured() {
+    let mut world = World::with_agent(|node| {
+        node.interfaces.boot = "pxe".into();
+        let mut info = node.driver_info.to_map();
+        info.remove("deploy_kernel");
+        node.driver_info = Json::from_map(&info);
+    });
+    assert!(
+        world
+            .refused(Verb::Inspect, json!({}))
+            .text
+            .contains("deploy_kernel")
+    );
+    world.knobs.inspection.allows_unmanaged = true;
+    world.knobs.inspection.leaves_on = true;
+    world.inspect();
+    world.advance(Duration::from_secs(5));
+    world.agent_calls();
+    world.advance(Duration::from_secs(5));
+    assert_eq!(world.state(), ProvisionState::Manageable);
+    assert_eq!(world.record().power_state, Some(PowerState::On));
+    assert_eq!(world.bmc, Ok(PowerReading::On));
+}
+
+#[test]
+fn rules_change_new_and_existing_ports() {
+    let mac = "02:5A:00:00:00:01";
+    let mut world = World::with_actions(json!([
+        {"op": "set-port-attribute", "args": [mac, "/pxe_enabled", false]},
+        {"op": "set-port-attribute", "args": [mac, "/extra/gone", 1]},
+        {"op": "del-port-attribute", "args": [mac, "/extra/gone"]},
+        {"op": "extend-port-attribute", "args": [mac, "/extra/cpus", "{inventory[cpu][count]}"]},
+    ]));
+    world.inspect();
+    world.inspect();
+    let port = world.stored(Kind::Port).expect("a port");
+    assert_eq!(port["pxe_enabled"], false);
+    assert_eq!(port["extra"], json!({"cpus": [32, 32]}));
+
+    for (port, error) in [(mac, "must be true or false"), ("eth0", "has no port eth0")] {
+        let action = json!({"op": "set-port-attribute", "args": [port, "/pxe_enabled", "no"]});
+        let mut world = World::with_actions(json!([action]));
+        world.inspect();
+        assert!(world.last_error().contains(error), "{}", world.last_error());
+        assert_eq!(world.stored(Kind::Port), None);
+    }
+}
+
+#[test]
+fn the_request_of_a_rule_is_never_repeated() {
+    let inspected = |fails| {
+        let mut world = World::with_actions(json!([
+            {"op": "api-call", "args": ["http://a.test/"]},
+            {"op": "set-attribute", "args": ["/extra/called", true]},
+        ]));
+        world.agent.fails = fails;
+        world.inspect();
+        world
+    };
+    let world = inspected(None);
+    assert_eq!(
+        (world.state(), world.agent.web_calls),
+        (ProvisionState::Manageable, 1)
+    );
+    assert_eq!(world.record().kept.get("extra"), Some(r#"{"called":true}"#));
+    let world = inspected(Some("web"));
+    assert_eq!(
+        (world.state(), world.agent.web_calls),
+        (ProvisionState::InspectFailed, 1)
+    );
+
+    let mut world = inspected(Some("slow web"));
+    world.agent.web_calls = 0;
+    world.rebuild();
+    world.advance(Duration::from_secs(60));
+    assert!(world.last_error().contains("not repeated"));
+    assert_eq!(
+        (world.stored(Kind::Report), world.agent.web_calls),
+        (None, 0)
+    );
+}

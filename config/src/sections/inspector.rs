@@ -1,0 +1,107 @@
+//! `[inspector]`: how machines are inspected, and what becomes of the findings.
+
+use crate::option::choice::choice;
+use crate::option::kinds::{Devices, NamedSubnet};
+use crate::option::raw::Raw;
+use crate::option::section::section;
+use baton_model::inspection::options::{AddPorts, Hook, InspectionOptions, KeepPorts};
+use std::collections::BTreeMap;
+
+choice! {
+    impl Hook {
+        RamdiskError = "ramdisk-error",
+        CpuCapabilities = "cpu-capabilities",
+        PciDevices = "pci-devices",
+        Accelerators = "accelerators",
+        PhysicalNetwork = "physical-network",
+        ExtraHardware = "extra-hardware",
+        RaidDevice = "raid-device",
+        ParseLldp = "parse-lldp",
+        LocalLinkConnection = "local-link-connection",
+        ValidateInterfaces = "validate-interfaces",
+        Ports = "ports",
+        Architecture = "architecture",
+        Cpus = "cpus",
+        Memory = "memory",
+        BootMode = "boot-mode",
+        RootDevice = "root-device",
+    }
+}
+
+choice! {
+    impl AddPorts {
+        Connected = "connected",
+        All = "all",
+        Active = "active",
+        Pxe = "pxe",
+        Disabled = "disabled",
+    }
+}
+
+choice! {
+    impl KeepPorts {
+        All = "all",
+        Present = "present",
+        Added = "added",
+    }
+}
+
+/// Ironic's default.
+fn cpu_flags() -> Raw {
+    <BTreeMap<String, String> as crate::option::Kind>::from_text(
+        "vmx:cpu_vt,svm:cpu_vt,aes:cpu_aes,pse:cpu_hugepages,pdpe1gb:cpu_hugepages_1g,smx:cpu_txt",
+    )
+}
+
+section! {
+    /// Inspection, by the deploy agent and over Redfish.
+    pub struct InspectorSection in "inspector";
+    fixed because "how machines are inspected is decided when the conductor starts";
+
+    /// What an inspection does besides setting properties and ports. `validate-interfaces` and the hooks after it in this list
+    /// always run.
+    hooks: Vec<Hook> = [];
+    /// Which network cards get a port: those with a cable, all, those with an IP address, the one that the machine has booted from,
+    /// or none. Ironic's default is `pxe`.
+    add_ports: AddPorts = "connected";
+    /// Which ports a node keeps: all, those whose card is in the machine, or those that `add_ports` chooses.
+    keep_ports: KeepPorts = "all";
+    /// Leave `pxe_enabled` set only on the port that the machine has booted from, if that is known. Ironic's default is true.
+    update_pxe_enabled: bool = false;
+    /// For the hook `cpu-capabilities`: the capability that each CPU flag sets.
+    cpu_capabilities: BTreeMap<String, String> = cpu_flags();
+    /// For the hook `pci-devices`: the devices that are counted, each in the capability `name`.
+    pci_device_alias: Devices<true> = [];
+    /// For the hook `accelerators`: devices besides NVIDIA's T4, GV100GL, A10, A40, L20 and L40S.
+    accelerators: Devices<false> = [], ours;
+    /// For the hook `physical-network`: the physical network of cards with an address in each IP network. The first match counts.
+    physical_network_cidr_map: Vec<NamedSubnet> = [];
+    /// For the hook `extra-hardware`: drop all rows if one does not have four items.
+    extra_hardware_strict: bool = false;
+    /// Further kernel parameters for inspection and discovery, such as `ipa-inspection-collectors=default,pci-devices`.
+    extra_kernel_params: String = "";
+    /// Switch the machine off when the agent has inspected it. With `deploy.fast_track` it stays on in any case.
+    power_off: bool = true;
+    /// If false, a machine for which baton has no ramdisk or no port boots from your own PXE servers to be inspected.
+    require_managed_boot: bool = true;
+}
+
+impl InspectorSection {
+    /// The options as `model` has them.
+    #[must_use]
+    pub fn options(&self) -> InspectionOptions {
+        InspectionOptions {
+            hooks: self.hooks.clone(),
+            add_ports: self.add_ports,
+            keep_ports: self.keep_ports,
+            update_pxe_enabled: self.update_pxe_enabled,
+            cpu_capabilities: self.cpu_capabilities.clone(),
+            pci_aliases: self.pci_device_alias.clone(),
+            accelerators: self.accelerators.clone(),
+            physical_networks: self.physical_network_cidr_map.clone(),
+            extra_hardware_strict: self.extra_hardware_strict,
+            leaves_on: !self.power_off,
+            allows_unmanaged: !self.require_managed_boot,
+        }
+    }
+}

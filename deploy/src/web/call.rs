@@ -1,0 +1,32 @@
+//! The requests of inspection rules (`api-call`).
+
+use super::{Web, WebAddress};
+use baton_model::machine::WebCall;
+use bytes::Bytes;
+use hyper::Method;
+use hyper::header::HeaderName;
+
+impl Web {
+    /// Sends one GET, and reads only the status. Errors name only the host: the path of a webhook is often its secret.
+    pub(crate) async fn call(&self, call: &WebCall) -> Result<(), String> {
+        let address = WebAddress::parse(&call.url).map_err(|reason| format!("url: {reason}"))?;
+        let host = address.host();
+        let mut web = self.clone();
+        for (name, value) in &call.headers {
+            let (Ok(name), Ok(value)) = (name.parse::<HeaderName>(), value.parse()) else {
+                return Err(format!(
+                    "a header for {host} has characters that HTTP does not allow"
+                ));
+            };
+            web.headers.insert(name, value);
+        }
+        let sent = Box::pin(web.send(Method::GET, &address, Bytes::new()));
+        let seconds = call.timeout.as_secs_f32();
+        let answer = tokio::time::timeout(call.timeout, sent).await;
+        let answer = answer.map_err(|_| format!("{host} did not answer within {seconds} s"))??;
+        match answer.response.status() {
+            status if status.is_success() => Ok(()),
+            status => Err(format!("{host} answers HTTP {status}")),
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! The network cards of an inventory: their lists in `plugin_data`, and which ports the node gets and keeps.
+
+use super::lldp;
+use super::options::{AddPorts, Hook, InspectionOptions, KeepPorts};
+use super::ports::{self, Ports};
+use super::subnet::is_in;
+use crate::machine::FoundPort;
+use crate::object::{Object, PER_NODE_MAX, vif};
+use serde_json::{Map, Value, json};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+struct Card {
+    port: FoundPort,
+    /// As `all_interfaces` has it.
+    shown: Value,
+    /// Whether `add_ports` chooses it.
+    is_valid: bool,
+}
+
+impl Card {
+    fn addresses(&self) -> impl Iterator<Item = &str> {
+        let keys = ["ipv4_address", "ipv6_address"].into_iter();
+        keys.filter_map(|key| self.shown[key].as_str())
+            .filter(|address| !address.is_empty())
+    }
+
+    fn is_loopback(&self) -> bool {
+        let address = self.addresses().next().and_then(|text| text.parse().ok());
+        self.shown["name"] == "lo" || address.as_ref().is_some_and(IpAddr::is_loopback)
+    }
+}
+
+/// The cards that have a MAC address.
+pub(crate) struct Cards<'a> {
+    options: &'a InspectionOptions,
+    all: Vec<Card>,
+    /// Those that get a port.
+    pub(crate) added: Vec<FoundPort>,
+}
+
+impl<'a> Cards<'a> {
+    /// `connected` are those with a cable. The error is fit for `last_error`.
+    pub(crate) fn of(
+        options: &'a InspectionOptions,
+        inventory: &Value,
+        connected: &[FoundPort],
+        plugin_data: &mut Map<String, Value>,
+    ) -> Result<Self, String> {
+        let booted = booted_from(inventory);
+        let (mut all, mut parsed) = (Vec::new(), Map::new());
+        let listed = inventory["interfaces"].as_array().into_iter().flatten();
+        if options.keep_ports != KeepPorts::All && listed.clone().count() > PER_NODE_MAX {
+            return Err(format!(
+                "`inspector.keep_ports` works for up to {PER_NODE_MAX} network cards, and the machine has more"
+            ));
+        }
+        for sent in listed.take(PER_NODE_MAX) {
+            let name = sent["name"].as_str().unwrap_or_default();
+            let collected = plugin_data.get("lldp_raw").map(|all| &all[name]);
+            let collected = collected.filter(|values| values.get(0).is_some());
+            let heard = |hook| {
+                let is_on = options.hooks.contains(&hook);
+                is_on.then(|| collected.unwrap_or(&sent["lldp"]))
+            };
+            let switch = heard(Hook::ParseLldp).map(lldp::parse);
+            if let Some(switch) = switch.filter(|switch| !switch.is_empty()) {
+                parsed.insert(name.to_owned(), switch.into());
+            }
+            let link = heard(Hook::LocalLinkConnection).unwrap_or(&sent["lldp"]);
+            let Some(port) = FoundPort::of_card(sent, link) else {
+                continue;
+            };
+            let is_pxe = booted.as_deref() == Some(&*port.mac);
+            let mut shown = sent.clone();
+            shown["pxe_enabled"] = is_pxe.into();
+            // Without the zone, as in `fe80::1%eth0`.
+            let address = sent["ipv6_address"].as_str();
+            shown["ipv6_address"] = json!(address.and_then(|text| text.split('%').next()));
+            let mut card = Card {
+                port,
+                shown,
+                is_valid: false,
+            };
+            card.is_valid = match options.add_ports {
+                AddPorts::Connected => connected.iter().any(|port| port.mac == card.port.mac),
+                _ if card.is_loopback() => false,
+                AddPorts::All | AddPorts::Disabled => true,
+                AddPorts::Active => card.addresses().next().is_some(),
+                AddPorts::Pxe => is_pxe || booted.is_none(),
+            };
+            all.push(card);
+        }
+        list(&all, plugin_data);
+        if !parsed.is_empty() {
+            plugin_data.insert("parsed_lldp".to_owned(), parsed.into());
+        }
+        let valid = all.iter().filter(|card| card.is_valid);
+        let valid: Vec<_> = valid.map(|card| card.port.clone()).collect();
+        let added = match options.add_ports {
+            AddPorts::Connected => connected.to_vec(),
+            AddPorts::Disabled => Vec::new(),
+            _ if valid.is_empty() => {
+                return Err(
+                    "no network card of the machine matches `inspector.add_ports`".to_owned(),
+                );
+            }
+            _ => valid,
+        };
+        Ok(Self {
+            options,
+            all,
+            added,
+        })
+    }
+
+    /// The ports among `objects` and the new ones, changed as the options say.
+    pub(crate) fn ports(&self, objects: &[Arc<Object>]) -> Ports {
+        let mut ports = Ports::new(objects, &self.added);
+        let kept = self
+            .all
+            .iter()
+            .filter(|card| match self.options.keep_ports {
+                KeepPorts::All => false,
+                KeepPorts::Present => true,
+                KeepPorts::Added => card.is_valid,
+            });
+        let kept: Vec<&str> = kept.map(|card| &*card.port.mac).collect();
+        // A machine that names no card has not lost them all.
+        if !kept.is_empty() {
+            let used = objects.iter().filter(|port| vif::vif_of(port).is_some());
+            let used: Vec<Value> = used.map(|port| json!(port.id)).collect();
+            ports.now.retain(|mac, port| {
+                kept.contains(&mac.as_str()) || port.get("uuid").is_some_and(|id| used.contains(id))
+            });
+        }
+        // After a boot from virtual media there is none, and the node must still be able to boot from the network.
+        let booted = self
+            .all
+            .iter()
+            .find(|card| card.shown["pxe_enabled"] == true);
+        if let Some(booted) = booted.filter(|_| self.options.update_pxe_enabled) {
+            for (mac, port) in &mut ports.now {
+                port.insert("pxe_enabled".to_owned(), (**mac == *booted.port.mac).into());
+            }
+        }
+        for card in &self.all {
+            if let Some(port) = ports.now.get_mut(&*card.port.mac) {
+                describe(self.options, card, port);
+            }
+        }
+        ports
+    }
+}
+
+/// The MAC address that the machine has booted from. PXELINUX writes it as `01-aa-bb-…`.
+fn booted_from(inventory: &Value) -> Option<String> {
+    let text = inventory["boot"]["pxe_interface"].as_str()?;
+    let mac = text.split_once('-').map_or(text, |(_, mac)| mac);
+    (!mac.is_empty()).then(|| mac.replace('-', ":").to_ascii_lowercase())
+}
+
+fn list(cards: &[Card], plugin_data: &mut Map<String, Value>) {
+    let named = |card: &Card| Some((card.shown["name"].as_str()?.to_owned(), card.shown.clone()));
+    let valid = || cards.iter().filter(|card| card.is_valid);
+    let mut put = |key: &str, value: Value| plugin_data.insert(key.to_owned(), value);
+    put("all_interfaces", cards.iter().filter_map(named).collect());
+    put("valid_interfaces", valid().filter_map(named).collect());
+    put(
+        "macs",
+        valid()
+            .map(|card| card.shown["mac_address"].clone())
+            .collect(),
+    );
+}
+
+fn describe(options: &InspectionOptions, card: &Card, port: &mut Map<String, Value>) {
+    if options.hooks.contains(&Hook::LocalLinkConnection) {
+        ports::link(port, &card.port.link);
+    }
+    // DHCP knows an InfiniBand card by it.
+    if options.add_ports != AddPorts::Connected
+        && let Some(id) = card.shown["client_id"].as_str()
+        && let Value::Object(extra) = port.entry("extra").or_insert_with(|| json!({}))
+    {
+        extra.insert("client-id".to_owned(), id.into());
+    }
+    if options.hooks.contains(&Hook::PhysicalNetwork) && !ports::is_in_group(port) {
+        let found = card.addresses().find_map(|address| {
+            let mut networks = options.physical_networks.iter();
+            networks.find(|(subnet, _)| is_in(address, subnet) == Ok(true))
+        });
+        if let Some((_, name)) = found {
+            port.insert("physical_network".to_owned(), name.as_str().into());
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! What a running inspection has stored: one object of [`Kind::Report`], which the API never shows.
+//!
+//! The agent sends the data of its collectors once, to any conductor, and cannot be asked for them later. `apply` deletes the
+//! object when the machine is booted again or the inspection ends.
+
+use crate::json::Json;
+use crate::machine::WebCall;
+use crate::node::edit::NodeEdit;
+use crate::node::provision::ProvisionState;
+use crate::node::ramdisk::Ramdisk;
+use crate::node::record::NodeRecord;
+use crate::object::{BODY_BYTES_MAX, Kind, Object, Objects};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::sync::Arc;
+
+/// See the module.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Report {
+    /// What the agent has sent besides its inventory and logs.
+    pub(crate) collected: Json,
+    /// What rules want called, now that the findings are stored.
+    pub(crate) calls: Vec<WebCall>,
+    /// What they change of the node after these calls.
+    pub(crate) decided: Vec<NodeEdit>,
+}
+
+impl Report {
+    /// The one among these objects; empty if there is none.
+    pub(crate) fn among(objects: &[Arc<Object>]) -> Self {
+        let found = objects.iter().find(|object| object.kind == Kind::Report);
+        found
+            .and_then(|found| serde_json::from_str(found.body.as_str()).ok())
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn body(&self) -> Json {
+        let value = serde_json::to_value(self).unwrap_or_default();
+        value.as_object().map_or(Json::EMPTY, Json::from_map)
+    }
+}
+
+/// What is kept of the data of collectors: all, or an error as the agent reports one. `None` stands for data that were not read.
+#[must_use]
+pub fn kept(collected: Option<Map<String, Value>>) -> Json {
+    let all = collected.as_ref().map(Json::from_map);
+    all.filter(|all| all.as_str().len() <= BODY_BYTES_MAX && is_storable(all.as_str()))
+        .unwrap_or_else(|| {
+            let error = format!(
+                "the data of the collectors cannot be read or have more than {BODY_BYTES_MAX} bytes; name fewer in \
+                 ipa-inspection-collectors"
+            );
+            Json::from_map(&Map::from_iter([("error".to_owned(), error.into())]))
+        })
+}
+
+/// Whether conductors can read this JSON text again. `serde_json` refuses deep nesting, and gives some keys a meaning of its own.
+pub(crate) fn is_storable(text: &str) -> bool {
+    !text.contains("$serde_json::private") && serde_json::from_str::<Value>(text).is_ok()
+}
+
+/// Whether the node is being inspected.
+#[must_use]
+pub const fn is_inspected(node: &NodeRecord) -> bool {
+    matches!(
+        node.provision_state,
+        ProvisionState::Inspecting | ProvisionState::InspectWait
+    )
+}
+
+/// Whether a report is taken. The agent sends it without its token, so only the first one of a boot is.
+#[must_use]
+pub fn is_awaited(objects: &Objects, node: &NodeRecord) -> bool {
+    is_inspected(node)
+        && Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none())
+        && objects.get(Kind::Report, node.id.0).is_none()
+}
+
+/// Whether this change of a node ends the use of its report.
+pub(crate) fn is_outdated(old: &NodeRecord, new: &NodeRecord) -> bool {
+    let boot = |node| Ramdisk::of(node).map(|ramdisk| ramdisk.files_token().to_owned());
+    !is_inspected(new) || (boot(new).is_some() && boot(new) != boot(old))
+}
+
+/// All objects that the inspection of this node reads: rules, ports, the former inventory and the report.
+#[must_use]
+pub fn inputs(objects: &Objects, node: &NodeRecord) -> Vec<Arc<Object>> {
+    let own = [Kind::Port, Kind::Inventory, Kind::Report].into_iter();
+    let own = own.flat_map(|kind| objects.of_node(node.id, kind, None));
+    let rules = objects.after(Kind::InspectionRule, None);
+    rules.chain(own).map(Arc::clone).collect()
+}
