@@ -12,7 +12,7 @@ use crate::problem::ConfigErrors;
 use crate::renamed::Renamed;
 use crate::show::push;
 use crate::source::file;
-use baton_model::hardware::{Slot, general_interface, general_type};
+use baton_model::hardware::{HardwareType, Slot, general_interface, general_type, known_interface};
 use ini::{Files, Line};
 use std::path::PathBuf;
 
@@ -135,7 +135,8 @@ fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str
     }
 }
 
-/// Names of hardware types and interfaces that are a maker's become the general ones.
+/// Names of hardware types and interfaces that are a maker's become the general ones, which imported nodes get. Lists also keep
+/// those that baton has, because clients enrol nodes with them.
 fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
     let slot = Slot::ALL.into_iter().find(|slot| {
         let name = slot.as_str();
@@ -147,28 +148,35 @@ fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
         return (raw, Vec::new());
     }
     let mut notes = Vec::new();
-    let mut find = |name: &str| {
-        let found = match slot {
-            Some(slot) => general_interface(slot, name),
-            None => general_type(name),
+    let mut find = |name: &str, may_stay: bool| {
+        let (own, found) = match slot {
+            Some(slot) => (known_interface(slot, name), general_interface(slot, name)),
+            None => (
+                HardwareType::find(name).map(|kind| kind.name),
+                general_type(name),
+            ),
         };
-        match found {
+        let own = own.filter(|_| may_stay);
+        match own.or(found) {
             Some(found) if found == name => {}
             Some(found) => notes.push(format!("`{found}` in place of `{name}`")),
             None => notes.push(format!("baton does not have `{name}`")),
         }
-        found
+        own.into_iter().chain(found).map(Raw::from)
     };
     let raw = match raw {
-        Raw::Text(name) => find(&name).map_or(Raw::Unset, Raw::from),
+        // A default has to fit the general hardware types too.
+        Raw::Text(name) => find(&name, name == "redfish-https")
+            .next()
+            .unwrap_or(Raw::Unset),
         Raw::List(items) => {
             let mut names: Vec<Raw> = Vec::new();
             for item in &items {
-                if let Raw::Text(name) = item
-                    && let Some(found) = find(name).map(Raw::from)
-                    && !names.contains(&found)
-                {
-                    names.push(found);
+                let Raw::Text(name) = item else { continue };
+                for found in find(name, true) {
+                    if !names.contains(&found) {
+                        names.push(found);
+                    }
                 }
             }
             if names.is_empty() {

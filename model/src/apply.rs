@@ -70,6 +70,7 @@ pub fn apply(
     Applied { reply, changes }
 }
 
+mod bios_registry;
 mod conductors;
 mod events;
 
@@ -246,6 +247,7 @@ impl Entry<'_> {
         for (kind, id) in self.state.objects().all_of_node(node) {
             self.remove_object(kind, id);
         }
+        self.release_registry(&record);
         self.forget_events_of(node);
         Ok(Reply::Done {
             index: self.position.index,
@@ -317,11 +319,13 @@ impl Entry<'_> {
         let mut events = Vec::new();
         let (mut findings, mut ports, mut summary) = (Vec::new(), Vec::new(), None);
         let mut port_edits = Vec::new();
+        let mut registry = None;
         let forgets_instance = act.changes.contains(&NodeChange::ForgetInstance);
         let next_intent = record.next_intent;
         for change in act.changes {
             match change {
                 NodeChange::Findings { kind, body } => findings.push((kind, body)),
+                NodeChange::BiosRegistry(found) => registry = Some(found),
                 NodeChange::Ports(found) => ports.extend(found),
                 NodeChange::PortEdits(edits) => port_edits.extend(edits),
                 NodeChange::Summary(text) => summary = Some(text),
@@ -335,6 +339,9 @@ impl Entry<'_> {
         record.updated_at = Some(self.at);
         for (kind, body) in findings {
             self.put_findings(record.id, kind, &body);
+        }
+        if let Some(registry) = registry {
+            self.put_registry(&mut record, registry);
         }
         self.put_ports(record.id, &ports);
         self.edit_ports(record.id, port_edits);
@@ -486,6 +493,7 @@ impl Entry<'_> {
             }
             // Kept beside the record; see `act`.
             NodeChange::Findings { .. }
+            | NodeChange::BiosRegistry(_)
             | NodeChange::Ports(_)
             | NodeChange::PortEdits(_)
             | NodeChange::Summary(_) => {}

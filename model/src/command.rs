@@ -12,7 +12,7 @@ use crate::json::Json;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
 use crate::level::Since;
-use crate::machine::{BootMode, FoundPort, LogAlarm};
+use crate::machine::{BiosRegistry, BootMode, FoundPort, LogAlarm};
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::intent::{BmcWrite, Intent};
 use crate::node::power::{PowerCause, PowerState};
@@ -357,6 +357,9 @@ pub enum NodeChange {
     /// Change or delete ports, after [`Self::Ports`].
     #[serde(serialize_with = "Since::<2>::variant")]
     PortEdits(Vec<PortEdit>),
+    /// The BIOS settings have this registry. Its body may be left out if it is stored already.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    BiosRegistry(BiosRegistry),
 }
 
 /// Work of which only so much may go on at once in the whole cluster (Ironic's `ConcurrentActionLimit`).

@@ -14,7 +14,7 @@ mod vendors;
 pub use power_driver::PowerDriver;
 pub use types::{HARDWARE_TYPES, HardwareType};
 pub use validate::{Provided, Validation, check_instance_traits, glance_id, validate};
-pub use vendors::{general_interface, general_type};
+pub use vendors::{general_interface, general_type, known_interface};
 
 use crate::driver::{BmcTarget, DriverInfoError, ipmi, redfish};
 use crate::ids::NodeId;
@@ -81,9 +81,17 @@ impl Slot {
         }
     }
 
-    /// The interface that a node has in this slot; empty if none.
+    /// The name of a node's interface in this slot, as users have given it; empty if none.
     #[must_use]
-    pub const fn of(self, interfaces: &Interfaces) -> &str {
+    pub fn of(self, interfaces: &Interfaces) -> &str {
+        match interfaces.aliases.get(self.as_str()) {
+            Some(alias) => alias,
+            None => self.implementation(interfaces),
+        }
+    }
+
+    /// The interface that this name stands for.
+    const fn implementation(self, interfaces: &Interfaces) -> &str {
         match self {
             Self::Bios => &interfaces.bios,
             Self::Boot => &interfaces.boot,
@@ -101,7 +109,7 @@ impl Slot {
         }
     }
 
-    /// Puts an interface into this slot.
+    /// Puts an interface into this slot. The field gets what an alias stands for, so no other code has to know aliases.
     pub fn set(self, interfaces: &mut Interfaces, name: Box<str>) {
         let slot = match self {
             Self::Bios => &mut interfaces.bios,
@@ -118,7 +126,12 @@ impl Slot {
             Self::Storage => &mut interfaces.storage,
             Self::Vendor => &mut interfaces.vendor,
         };
-        *slot = name;
+        *slot = vendors::resolve(&name).into();
+        if *slot == name {
+            interfaces.aliases.remove(self.as_str());
+        } else {
+            interfaces.aliases.insert(self.as_str().into(), name);
+        }
     }
 }
 
@@ -430,7 +443,7 @@ pub fn bmc_target(node: &NodeRecord) -> Result<BmcTarget, DriverInfoError> {
         "fake" => Ok(BmcTarget::Fake),
         "ipmitool" => ipmi::parse(node.id, &node.driver_info.to_map())
             .map(|target| BmcTarget::Ipmi(Arc::new(target))),
-        "redfish" | "idrac-redfish" => redfish::parse(node.id, &node.driver_info.to_map())
+        "redfish" => redfish::parse(node.id, &node.driver_info.to_map())
             .map(|target| BmcTarget::Redfish(Arc::new(target))),
         other => Err(DriverInfoError::Unsupported(format!(
             "The power interface '{other}' of node {} has no BMC that baton could ask. Set power_interface to one of \
@@ -446,7 +459,7 @@ pub fn properties(kind: &HardwareType, enabled: &Enabled) -> BTreeMap<&'static s
     let mut all = BTreeMap::new();
     for slot in Slot::ALL {
         for name in enabled.for_type(kind, slot) {
-            all.extend(types::properties_of(slot, name).iter().copied());
+            all.extend(types::properties_of(slot, vendors::resolve(name)));
         }
     }
     all

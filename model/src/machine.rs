@@ -7,6 +7,7 @@
 
 mod agent;
 mod answer;
+mod bios_registry;
 mod boot;
 mod call;
 mod command;
@@ -21,6 +22,7 @@ mod sensor;
 
 pub use agent::{AgentCall, AgentFailure, AgentSteps, Flow, Network, Tenant, WebCall};
 pub use answer::{Answer, BmcIdentity, Findings, FoundPort, Inventory, PowerRead};
+pub use bios_registry::BiosRegistry;
 pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};
 pub use command::BmcCommand;

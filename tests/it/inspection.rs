@@ -1,5 +1,7 @@
 //! Simulated machines are inspected with the real client.
 
+#![expect(clippy::unwrap_used, reason = "a test of real processes")]
+
 mod hooks;
 
 use crate::deploy::{machine, reaches};

@@ -13,6 +13,7 @@ mod deploy;
 mod dev;
 mod disabled;
 mod doctor;
+mod drivers;
 mod failover;
 mod faults;
 mod fencing;

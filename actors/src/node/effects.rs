@@ -9,6 +9,7 @@ use baton_model::env::Mono;
 use baton_model::hardware;
 use baton_model::ids::{Ticket, WallMs};
 use baton_model::machine::{AgentCall, AgentFailure, BmcError, Call};
+use baton_model::node::bios::omit_known_registry;
 use baton_model::node::core::{Effect, Input, Note, ReadError};
 use baton_model::node::intent::{LOCK_LOG, STATE_LOG};
 use baton_model::node::power::show;
@@ -65,8 +66,9 @@ impl NodeActor {
                 ticket,
                 epoch,
                 expect,
-                changes,
+                mut changes,
             } => {
+                omit_known_registry(&mut changes, &self.shared.state.read());
                 let fence = Fence {
                     session: self.shared.lease.session(),
                     epoch,

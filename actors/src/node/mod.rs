@@ -165,8 +165,8 @@ fn context<'a>(
         .then(|| shared.boot_times().usual(record))
         .flatten();
     core::Context {
-        usual_boot,
         level: state.level(),
+        usual_boot,
         is_owner,
         other_holds,
         has_children,

@@ -105,6 +105,7 @@ impl Bench {
             cipher_suite: None,
             kg: None,
             keep_boot: None,
+            bridge: None,
         }));
         let node = NodeId(uuid::Uuid::from_u128(n));
         let job = Job {

@@ -107,7 +107,10 @@ pub(super) async fn try_login(
     let mut node = NodeRecord::new(NodeId(Uuid::nil()), wanted.driver, WallMs(0));
     let kind = HardwareType::find(&node.driver);
     let power = kind.and_then(|kind| kind.supported(Slot::Power).first());
-    node.interfaces.power = power.copied().unwrap_or_default().into();
+    Slot::Power.set(
+        &mut node.interfaces,
+        power.copied().unwrap_or_default().into(),
+    );
     node.driver_info = Json::from_map(&wanted.driver_info);
     let target = bmc_target(&node)
         .map_err(|error| AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()))?;

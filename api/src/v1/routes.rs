@@ -240,9 +240,8 @@ const TEMPLATES_GATE: Below =
     Below::MissingBecause("The API version does not allow deploy templates");
 const RUNBOOKS_GATE: Below = Below::MissingBecause("The API version does not allow runbooks");
 /// What is shown and changed of BIOS settings.
-const BIOS: Support = Support::Partly(
-    "Redfish only: names and values; read when the node becomes manageable and after each change",
-);
+const BIOS: Support =
+    Support::Partly("Redfish only; read when the node becomes manageable and after each change");
 /// Whose lights are known.
 const LIGHTS: Support =
     Support::Partly("Redfish only: indicators of system and chassis, not of drives");

@@ -225,6 +225,11 @@ impl Bmc {
         }
         match (is_medium, redfish.media.image(now), target) {
             (true, Some(image), _) => Some(BootSource::Media(image.into())),
+            (_, _, "UefiHttp") => redfish
+                .boot
+                .http_uri
+                .as_deref()
+                .map(|uri| BootSource::Media(uri.into())),
             (_, _, "Pxe") => Some(BootSource::Network),
             _ => self
                 .ipmi

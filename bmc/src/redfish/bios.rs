@@ -65,7 +65,7 @@ fn wish(bios: &Value, wanted: &Map<String, Value>) -> Result<Value, String> {
 
 impl Conversation<'_> {
     /// The Bios resource and where it is.
-    async fn bios(&mut self) -> Result<(Uri, Value), BmcError> {
+    pub(super) async fn bios(&mut self) -> Result<(Uri, Value), BmcError> {
         let system = self.read_system().await?;
         let path = answer::link_at(&system, "/Bios");
         let path = path.ok_or_else(|| self.unsupported("its system has no Bios"))?;

@@ -3,9 +3,10 @@
 
 use super::answer;
 use super::conversation::Conversation;
-use super::overrides::Overrides;
+use super::overrides::{HTTP_URI, Overrides};
 use crate::vendor::{BootOverride, Vendor};
 use baton_model::machine::{BmcError, BootDevice, BootMode, BootOrder, BootState};
+use baton_model::node::ramdisk::is_medium_url;
 use serde_json::{Map, Value, json};
 
 /// `BootSourceOverrideTarget` of each device. Where a device has several words, the first is the standard's.
@@ -111,6 +112,36 @@ impl Conversation<'_> {
         {
             return Ok(());
         }
+        // The address of a former ramdisk leads nowhere. One that the operator has set stays.
+        let former = overrides.http_uri().and_then(Value::as_str);
+        let is_stale = order.device == BootDevice::UefiHttp && former.is_some_and(is_medium_url);
+        self.override_boot(overrides, order, is_stale.then_some(Value::Null))
+            .await
+    }
+
+    /// Has the firmware fetch an image and boot it.
+    pub(super) async fn boot_over_http(
+        &mut self,
+        order: BootOrder,
+        image: &str,
+    ) -> Result<(), BmcError> {
+        self.image = Some(image.into());
+        let overrides = self.read_overrides().await?;
+        if overrides.http_uri().is_none() {
+            return Err(self.unsupported(
+                "its system has no HttpBootUri; set boot_interface to redfish-virtual-media",
+            ));
+        }
+        self.override_boot(overrides, order, Some(image.into()))
+            .await
+    }
+
+    async fn override_boot(
+        &mut self,
+        overrides: Overrides,
+        order: BootOrder,
+        uri: Option<Value>,
+    ) -> Result<(), BmcError> {
         let vendor = self.link.vendor;
         let Some(target) = target_of(&overrides, order.device, vendor) else {
             return Err(self.unsupported(&format!(
@@ -119,7 +150,8 @@ impl Conversation<'_> {
                 order.device
             )));
         };
-        let changes = wish(&overrides, order, target, vendor.boot_override);
+        let mut changes = wish(&overrides, order, target, vendor.boot_override);
+        changes.extend(uri.map(|uri| (HTTP_URI.to_owned(), uri)));
         self.change_overrides(overrides, changes).await
     }
 

@@ -67,6 +67,7 @@ impl Conversation<'_> {
             Call::Identify => self.identify().await.map(Answer::Identity),
             Call::ReadBoot => self.read_boot().await.map(Answer::Boot),
             Call::ReadFirmware => self.read_findings().await.map(Answer::Firmware),
+            Call::ReadBiosRegistry => Box::pin(self.read_bios_registry()).await,
             Call::ReadInventory => {
                 let found = self.read_inventory().await?;
                 Ok(Answer::Inventory(Box::new(found)))
@@ -106,6 +107,7 @@ impl Conversation<'_> {
             }
             BmcCommand::Power(action) => self.act(*action).await,
             BmcCommand::SetBootDevice(order) => self.boot_from(*order).await,
+            BmcCommand::SetHttpBoot(wish) => self.boot_over_http(wish.0, &wish.1).await,
             BmcCommand::SetBootMode(mode) => self.set_boot_mode(*mode).await,
             BmcCommand::SetSecureBoot(on) => self.set_secure_boot(*on).await,
             BmcCommand::ApplyBios(wanted) => self.apply_bios(wanted).await,

@@ -55,6 +55,8 @@ pub(super) struct Conversation<'a> {
     pub(super) if_match: Option<HeaderValue>,
     /// The BMC has accepted our credentials in this turn.
     pub(super) is_known: bool,
+    /// Largest answer that is read, in bytes.
+    pub(super) body_max: usize,
     /// When this turn's connection brought its last answer.
     pub(super) answered_at: Option<Instant>,
     /// The address of an image, which may hold a secret.

@@ -88,7 +88,7 @@ impl Conversation<'_> {
         if let Some(stream) = kept.take_if(|stream| stream.is_usable()) {
             self.count_attempt_once();
             let request = self.build(method, path, credentials, body);
-            match exchange(stream, request).await {
+            match exchange(stream, request, self.body_max).await {
                 Ok((answer, stream)) => {
                     self.link.reuse = Reuse::Works;
                     self.keep(stream);
@@ -103,7 +103,7 @@ impl Conversation<'_> {
         // Boxed, both: a handshake is rare, and every read would carry its size.
         let stream = Box::pin(self.connect()).await?;
         let request = self.build(method, path, credentials, body);
-        match Box::pin(exchange(stream, request)).await {
+        match Box::pin(exchange(stream, request, self.body_max)).await {
             Ok((answer, stream)) => {
                 self.keep(stream);
                 Ok(answer)

@@ -16,7 +16,7 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
-/// Largest answer that is read. The largest ComputerSystem we know has 40 KiB; a collection of 1024 members 60 KiB.
+/// Largest ordinary answer. The largest ComputerSystem we know has 40 KiB; a collection of 1024 members 60 KiB.
 pub(super) const BODY_BYTES_MAX: usize = 256 * 1024;
 /// Largest head of an answer; also hyper's read buffer limit. Real heads stay under 2 KiB.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
@@ -50,6 +50,7 @@ pub(super) enum ExchangeError {
 pub(super) async fn exchange(
     stream: Stream,
     request: Request<impl Payload>,
+    body_max: usize,
 ) -> Result<(HttpAnswer, Option<Stream>), ExchangeError> {
     let (mut sender, connection) = http1::Builder::new()
         .max_buf_size(HEAD_BYTES_MAX)
@@ -73,7 +74,7 @@ pub(super) async fn exchange(
     .await
     .map_err(|error| classify(&error))?;
     let (head, mut incoming) = response.into_parts();
-    let body = read_body(&mut driver, &mut incoming).await?;
+    let body = read_body(&mut driver, &mut incoming, body_max).await?;
     drop(incoming);
     let reusable = head.version == Version::HTTP_11 && !closes(&head.headers);
     let stream = if reusable { driver.finish() } else { None };
@@ -85,20 +86,20 @@ pub(super) async fn exchange(
     Ok((answer, stream))
 }
 
-/// Reads the body up to [`BODY_BYTES_MAX`]. A body in one piece is not copied.
+/// Reads the body up to `max` bytes. A body in one piece is not copied.
 async fn read_body(
     driver: &mut Driver<impl Payload>,
     incoming: &mut Incoming,
+    max: usize,
 ) -> Result<Bytes, ExchangeError> {
-    let too_large =
-        || ExchangeError::Malformed(format!("the answer is larger than {BODY_BYTES_MAX} bytes"));
-    if incoming.size_hint().lower() > BODY_BYTES_MAX as u64 {
+    let too_large = || ExchangeError::Malformed(format!("the answer is larger than {max} bytes"));
+    if incoming.size_hint().lower() > max as u64 {
         return Err(too_large());
     }
     let Some(first) = next_data(driver, incoming).await? else {
         return Ok(Bytes::new());
     };
-    if first.len() > BODY_BYTES_MAX {
+    if first.len() > max {
         return Err(too_large());
     }
     let Some(second) = next_data(driver, incoming).await? else {
@@ -107,7 +108,7 @@ async fn read_body(
     let mut whole = BytesMut::from(first);
     let mut next = Some(second);
     while let Some(data) = next {
-        if whole.len().saturating_add(data.len()) > BODY_BYTES_MAX {
+        if whole.len().saturating_add(data.len()) > max {
             return Err(too_large());
         }
         whole.extend_from_slice(&data);

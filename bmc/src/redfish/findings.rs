@@ -1,7 +1,7 @@
 //! What the BMC shows of the machine's firmware: BIOS settings, and the versions of BIOS and BMC. Sources: DSP2046 Bios and
 //! Manager; Ironic `redfish/bios.py` and `redfish/firmware.py` for the fields and the names of the components.
 //!
-//! What each setting may be is in an attribute registry, which is not read: names and values are.
+//! What each setting may be is read in `bios_registry`.
 
 use super::answer;
 use super::conversation::Conversation;

@@ -14,6 +14,7 @@
 mod adapters;
 mod answer;
 mod bios;
+mod bios_registry;
 mod boot;
 mod calls;
 mod change;
@@ -103,6 +104,7 @@ struct Shared {
     logouts: TaskTracker,
     logout_permits: Arc<Semaphore>,
     uploads: Uploads,
+    registry_permits: Semaphore,
 }
 
 /// Talks to all Redfish BMCs. Cheap to clone; clones share everything.
@@ -146,6 +148,7 @@ impl RedfishClient {
                 logouts: TaskTracker::new(),
                 logout_permits: Arc::new(Semaphore::new(LOGOUTS_MAX)),
                 uploads: Uploads::default(),
+                registry_permits: Semaphore::new(bios_registry::AT_ONCE_MAX),
             }),
         }
     }
@@ -302,6 +305,7 @@ impl<'a> Turn<'a> {
             basic_this_turn: false,
             if_match: None,
             is_known: false,
+            body_max: exchange::BODY_BYTES_MAX,
             answered_at: None,
             image: None,
         }

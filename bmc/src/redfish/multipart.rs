@@ -2,7 +2,7 @@
 //!
 //! The last byte of the file is held back until [`Transfer::gate`] opens. Before that, the upload can end in any way without an effect.
 
-use super::exchange::{ExchangeError, HttpAnswer, exchange};
+use super::exchange::{BODY_BYTES_MAX, ExchangeError, HttpAnswer, exchange};
 use super::stream::Stream;
 use baton_model::port::BoxFuture;
 use bytes::Bytes;
@@ -111,7 +111,7 @@ impl Transfer {
             let _place = place;
             tokio::select! {
                 biased;
-                told = exchange(stream, request) => told.map(|(answer, _)| answer),
+                told = exchange(stream, request, BODY_BYTES_MAX) => told.map(|(answer, _)| answer),
                 error = stalled => Err(error),
             }
         }));

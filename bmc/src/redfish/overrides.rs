@@ -15,6 +15,9 @@ use serde_json::{Map, Value, json};
 /// What the override can be set to.
 const ALLOWED: &str = "BootSourceOverrideTarget@Redfish.AllowableValues";
 
+/// What the target `UefiHttp` boots. Without it, the firmware asks DHCP.
+pub(super) const HTTP_URI: &str = "HttpBootUri";
+
 /// The boot override, wherever it stands.
 pub(super) struct Overrides {
     pub(super) system: Value,
@@ -57,6 +60,11 @@ impl Overrides {
     pub(super) fn names(&self, field: &str) -> bool {
         let key = format!("BootSourceOverride{field}");
         self.places().any(|boot| boot.get(&key).is_some())
+    }
+
+    /// The address for HTTP boot, if the BMC knows this property.
+    pub(super) fn http_uri(&self) -> Option<&Value> {
+        self.places().filter_map(|boot| boot.get(HTTP_URI)).last()
     }
 
     /// The words for devices that the BMC allows; empty if it names none.

@@ -45,6 +45,7 @@ fn target_of(farm: &Farm, machine: u32, suite: Option<CipherSuite>) -> Arc<IpmiT
         cipher_suite: suite,
         kg: None,
         keep_boot: None,
+        bridge: None,
     })
 }
 

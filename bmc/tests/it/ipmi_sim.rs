@@ -2,7 +2,7 @@
 //! 17, so the search for a suite is exercised as well.
 
 use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
-use baton_model::driver::ipmi::{CipherSuite, IpmiProtocol, IpmiTarget, Privilege};
+use baton_model::driver::ipmi::{Bridge, CipherSuite, Hop, IpmiProtocol, IpmiTarget, Privilege};
 use baton_model::env::Entropy;
 use baton_model::machine::{
     Answer, BmcCommand, BmcError, BootDevice, BootMode, BootOrder, BootState, Call, PowerAction,
@@ -117,9 +117,11 @@ impl Sim {
                  guid a123456789abcdefa123456789abcdef\n\
                  endlan\n\
                  sol \"tcp:127.0.0.1:{serial}\" 115200\n\
-                 chassis_control \"{} 0x20\"\n\
+                 chassis_control \"{0} 0x20\"\n\
                  user 2 true \"admin\" \"secret\" admin 10 {auths}\n\
-                 user 3 true \"reader\" \"secret\" user 10 {auths}\n",
+                 user 3 true \"reader\" \"secret\" user 10 {auths}\n\
+                 set_working_mc 0x82\nchassis_control \"{0} 0x82\"\n\
+                 set_working_mc 0x84\nchassis_control \"{0} 0x84\"\n",
                 at("control.sh").display()
             ),
         )
@@ -194,6 +196,7 @@ impl Sim {
             cipher_suite: suite,
             kg: None,
             keep_boot: None,
+            bridge: None,
         })
     }
 
@@ -377,6 +380,7 @@ async fn a_dead_bmc_costs_its_budget() {
         cipher_suite: None,
         kg: None,
         keep_boot: None,
+        bridge: None,
     });
     let budget = Duration::from_millis(700);
     let error = client.power_state(&target, budget).await.unwrap_err();
@@ -458,4 +462,80 @@ async fn boot_devices_reach_the_machine() {
         assert_eq!(state, Ok(BootState::default()));
     }
     client.close(BUDGET).await;
+}
+
+#[tokio::test]
+async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
+    let add =
+        |at| format!("mc_add {at} 1 no-device-sdrs 1 9 8 0x9f 0x0002a2 0xf02\nmc_enable {at}\n");
+    let sim = Sim::with(&["0x82", "0x84"].map(add).concat()).await;
+    let (client, successor) = (client(), client());
+    let hop = |address| Hop {
+        channel: 0,
+        address,
+    };
+    let behind = |transit: Option<u8>, address| {
+        let bridge = Some(Bridge {
+            local: 0x20,
+            transit: transit.map(hop),
+            target: hop(address),
+        });
+        Arc::new(IpmiTarget {
+            bridge,
+            ..IpmiTarget::clone(&sim.target())
+        })
+    };
+    let (one, two) = (behind(None, 0x82), behind(None, 0x84));
+    let session = client.open_session(&one, BUDGET).await.unwrap().bmc;
+    let switch = async |target: &Arc<IpmiTarget>, action, budget| {
+        client
+            .power_action_in_session(target, action, session, budget)
+            .await
+    };
+    // The satellites of ipmi_sim pass nothing on.
+    for (target, words) in [
+        (behind(None, 0x86), "no controller"),
+        (behind(Some(0x82), 0x84), "not passed on"),
+    ] {
+        let told = switch(&target, PowerAction::Off, BUDGET).await;
+        assert!(
+            matches!(&told, Err(BmcError::Declined { reason, .. }) if reason.contains(words)),
+            "{told:?}"
+        );
+    }
+    let both = tokio::join!(
+        switch(&two, PowerAction::Off, BUDGET),
+        switch(&one, PowerAction::On, BUDGET)
+    );
+    assert_eq!(both, (Ok(()), Ok(())));
+    assert_eq!(
+        switch(&sim.target(), PowerAction::Reset, BUDGET).await,
+        Ok(())
+    );
+
+    assert_eq!(
+        successor.close_session_by_id(&one, session, BUDGET).await,
+        Ok(true)
+    );
+    assert!(
+        switch(&one, PowerAction::Off, Duration::from_millis(300))
+            .await
+            .is_err()
+    );
+    assert_eq!(
+        successor.power_state(&two, BUDGET).await,
+        Ok(PowerReading::On)
+    );
+    let log = sim.log();
+    let done: std::collections::BTreeSet<_> =
+        log.lines().filter(|line| line.contains(" set ")).collect();
+    assert_eq!(
+        done,
+        ["0x20 set reset 1", "0x82 set power 1", "0x84 set power 0"].into()
+    );
+
+    let (told, mut heard) = mpsc::unbounded_channel();
+    tokio::spawn(async move { successor.console(&one, &Reader(told)).await });
+    let console = timeout(PATIENCE, heard.recv()).await.unwrap().unwrap();
+    assert!(console.contains("cannot be bridged"), "{console}");
 }

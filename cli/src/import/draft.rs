@@ -85,8 +85,10 @@ impl Draft {
                 continue;
             };
             let general = general_interface(slot, name).unwrap_or(name);
-            if list(&known[format!("enabled_{key}s")]).contains(&general.into()) {
-                self.node.insert(key, general.into());
+            let enabled = list(&known[format!("enabled_{key}s")]);
+            let mut choices = [name, general].into_iter().map(Value::from);
+            if let Some(found) = choices.find(|one| enabled.contains(one)) {
+                self.node.insert(key, found);
                 continue;
             }
             let own = known[format!("default_{key}")].as_str().unwrap_or("none");

@@ -123,6 +123,7 @@ const fn kind_byte(kind: Kind) -> u8 {
         Kind::Bios => 12,
         Kind::Firmware => 13,
         Kind::Report => 14,
+        Kind::BiosRegistry => 15,
     }
 }
 

@@ -47,11 +47,11 @@ project_name = a name
 fn an_ironic_conf_becomes_a_configuration_with_reasons_for_what_is_left() {
     let FromIronic { toml, taken, left } = convert_text(METAL3);
     let has = |line: &str| assert!(toml.lines().any(|one| one == line), "{line}\n{toml}");
-    has("enabled_hardware_types = [\"ipmi\", \"redfish\"]");
+    has("enabled_hardware_types = [\"ipmi\", \"idrac\", \"redfish\"]");
+    has("# enabled_hardware_types: `redfish` in place of `ilo5`; baton does not have `snmp`");
     has(
-        "# enabled_hardware_types: `redfish` in place of `idrac`; `redfish` in place of `ilo5`; baton does not have `snmp`",
+        "enabled_boot_interfaces = [\"ipxe\", \"redfish-virtual-media\", \"idrac-redfish-virtual-media\"]",
     );
-    has("enabled_boot_interfaces = [\"ipxe\", \"redfish-virtual-media\"]");
     has("host_ip = \"127.0.0.1\"");
     has("port = 6385");
     has("automated_clean = false");
@@ -69,7 +69,10 @@ fn an_ironic_conf_becomes_a_configuration_with_reasons_for_what_is_left() {
         config.nova.project_name.as_deref(),
         Some("a name\nof two lines")
     );
-    assert_eq!(config.default.enabled_hardware_types, ["ipmi", "redfish"]);
+    assert_eq!(
+        config.default.enabled_hardware_types,
+        ["ipmi", "idrac", "redfish"]
+    );
 }
 
 #[test]

@@ -15,7 +15,7 @@ pub struct Parameters {
     pub api_url: Box<str>,
     /// Where it sends its inventory; `None` if it need not.
     pub inspection_url: Option<Box<str>>,
-    /// Its token. Only for virtual media, which nobody but the BMC can read; elsewhere the agent gets it by its first lookup.
+    /// Its token. Only for ISO images, whose address nobody but the BMC is told; elsewhere the agent gets it by its first lookup.
     pub token: Option<Secret<Box<str>>>,
     /// The network card that it boots from, `aa:bb:cc:dd:ee:ff`, if that is known.
     pub boot_mac: Option<Box<str>>,

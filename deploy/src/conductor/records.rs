@@ -12,7 +12,7 @@ use baton_model::json::Json;
 use baton_model::machine::{FirmwareFile, FirmwareSource};
 use baton_model::node::jobs;
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{BootWay, Ramdisk};
+use baton_model::node::ramdisk::{BootWay, Ramdisk, boots_iso, is_rescued, own_medium};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::BoxFuture;
@@ -69,10 +69,6 @@ impl Records {
     /// All that the machine of a node may fetch. The error is fit for `last_error`.
     pub(super) fn attempt(&self, node: &NodeRecord) -> Result<Attempt, String> {
         let info = node.driver_info.to_map();
-        let is_rescue = matches!(
-            node.provision_state,
-            ProvisionState::Rescuing | ProvisionState::RescueWait
-        );
         let is_inspection = matches!(
             node.provision_state,
             ProvisionState::Inspecting | ProvisionState::InspectWait
@@ -81,15 +77,18 @@ impl Records {
         // The same agent rescues, so a ramdisk of its own is a choice.
         let file = |what: &str, default: &Option<BootFile>| {
             let rescue = format!("rescue_{what}");
-            let key = if is_rescue && text(&rescue).is_some() {
+            let key = if is_rescued(node) && text(&rescue).is_some() {
                 rescue
             } else {
                 format!("deploy_{what}")
             };
             match (text(&key), default) {
                 (None, Some(default)) => Ok(default.clone()),
-                (text, _) => BootFile::parse(text.unwrap_or_default())
-                    .map_err(|reason| format!("driver_info/{key}: {reason}")),
+                // The ISO image of an operator contains both files, and nobody fetches them from here.
+                (text, _) => {
+                    BootFile::parse(text.or(own_medium(node).as_deref()).unwrap_or_default())
+                        .map_err(|reason| format!("driver_info/{key}: {reason}"))
+                }
             }
         };
         let ramdisk = Ramdisk::of(node);
@@ -101,9 +100,7 @@ impl Records {
         }
         let drive = node.instance_info.to_map().remove("configdrive");
         let drive = drive.filter(|drive| !drive.is_null());
-        let token = ramdisk
-            .as_ref()
-            .filter(|_| BootWay::of(node) == Some(BootWay::Media));
+        let token = ramdisk.as_ref().filter(|_| boots_iso(node));
         Ok(Attempt {
             node: node.id,
             name: node.name.clone(),

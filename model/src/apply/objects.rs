@@ -320,7 +320,7 @@ impl Entry<'_> {
         (self.position.serial() << SERIAL_BITS).saturating_add(self.made)
     }
 
-    fn put_new(&mut self, mut object: Object) -> Reply {
+    pub(super) fn put_new(&mut self, mut object: Object) -> Reply {
         object.serial = self.next_serial();
         self.made = self.made.saturating_add(1);
         object.revision = Revision(1);

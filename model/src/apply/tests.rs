@@ -1,5 +1,6 @@
 //! Tests of `apply`: commands in, replies and state out.
 
+mod bios_registry;
 mod conductors;
 mod events;
 mod notifications;

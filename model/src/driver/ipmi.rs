@@ -1,6 +1,10 @@
 //! `driver_info` of the `ipmitool` power interface. Keys, order of checks and texts: Ironic
 //! `ironic/drivers/modules/ipmitool.py` (`_parse_driver_info`).
 
+mod bridge;
+
+pub use bridge::{Bridge, Hop};
+
 use super::{DriverInfoError, python};
 use crate::ids::NodeId;
 use crate::secret::Secret;
@@ -63,6 +67,36 @@ pub struct IpmiTarget {
     /// Whether the BMC is told to keep the boot device for longer than a minute (`ipmi_disable_boot_timeout`); `None`
     /// leaves it to the option of that name.
     pub keep_boot: Option<bool>,
+    /// The way from the BMC to the controller of the machine, if that is another one.
+    pub bridge: Option<Bridge>,
+}
+
+impl IpmiTarget {
+    /// Whether one BMC session serves both, as it does for the blades of a chassis.
+    #[must_use]
+    pub fn shares_session_with(&self, other: &Self) -> bool {
+        let Self {
+            address,
+            port,
+            username,
+            password,
+            privilege,
+            protocol,
+            cipher_suite,
+            kg,
+            keep_boot: _,
+            bridge: _,
+        } = other;
+        (address, port, username, password)
+            == (&self.address, &self.port, &self.username, &self.password)
+            && (privilege, protocol, cipher_suite, kg)
+                == (
+                    &self.privilege,
+                    &self.protocol,
+                    &self.cipher_suite,
+                    &self.kg,
+                )
+    }
 }
 
 /// Longest password and longest K_G of IPMI 2.0 (§13.31); IPMI 1.5 has [`PASSWORD_1_5_BYTES_MAX`].
@@ -86,8 +120,7 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
         ),
         (
             "ipmi_bridging",
-            "Whether requests go through bridges: \"no\", \"single\" or \"dual\". baton speaks to the BMC itself, \
-             so only \"no\" can be used. Optional, defaults to \"no\".",
+            "Whether requests go through bridges: \"no\", \"single\" or \"dual\". Optional, defaults to \"no\".",
         ),
         (
             "ipmi_cipher_suite",
@@ -109,7 +142,7 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
         ),
         (
             "ipmi_local_address",
-            "Local IPMB address for bridged requests. Optional.",
+            "Local IPMB address for bridged requests. Optional, defaults to 0x20.",
         ),
         (
             "ipmi_password",
@@ -168,7 +201,7 @@ pub fn warnings(node: NodeId, driver_info: &Map<String, Value>) -> Vec<String> {
 }
 
 /// Reads the `driver_info` of a node. Checks run in Ironic's order: address present, protocol, ports, bridging,
-/// privilege, K_G, cipher suite, address well-formed; then what only baton checks, lengths and what it cannot do.
+/// privilege, K_G, cipher suite, address well-formed; then what only baton checks, the bridge and lengths.
 ///
 /// # Errors
 /// Ironic's text for the first key that does not fit.
@@ -193,13 +226,10 @@ pub fn parse(
     let kg = parse_kg(driver_info)?;
     let cipher_suite = parse_cipher_suite(driver_info, protocol)?;
     let address = parse_address(node, address)?;
-    if let Some(bridging) = bridging {
-        return Err(DriverInfoError::Unsupported(format!(
-            "Value for ipmi_bridging is provided as {bridging}, but baton does not support IPMI \
-             bridging. Give the node a BMC address that can be reached directly and remove \
-             ipmi_bridging."
-        )));
-    }
+    let bridge = match bridging {
+        Some(kind) => Bridge::parse(driver_info, kind == "dual")?,
+        None => None,
+    };
     let username = text_of(driver_info, "ipmi_username").unwrap_or_default();
     if username.len() > USERNAME_BYTES_MAX {
         return Err(DriverInfoError::Invalid(format!(
@@ -227,6 +257,7 @@ pub fn parse(
         cipher_suite,
         kg,
         keep_boot: python::flag(driver_info, "ipmi_disable_boot_timeout"),
+        bridge,
     })
 }
 

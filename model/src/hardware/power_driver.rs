@@ -21,7 +21,7 @@ impl PowerDriver {
     pub fn of(node: &NodeRecord) -> Self {
         match &*node.interfaces.power {
             "ipmitool" => Self::Ipmi,
-            "redfish" | "idrac-redfish" => Self::Redfish,
+            "redfish" => Self::Redfish,
             "fake" => Self::Fake,
             _ => Self::None,
         }

@@ -95,19 +95,19 @@ fn refuses_with_ironics_texts() {
 #[test]
 fn each_name_of_a_maker_is_told_with_what_serves_the_same_machines() {
     let mut enabled = Enabled::default();
-    enabled.types.extend(["idrac", "tape"].map(Box::from));
+    enabled.types.extend(["ilo5", "tape"].map(Box::from));
     let boot = enabled.interfaces.entry(Slot::Boot).or_default();
     boot.push("ilo-virtual-media".into());
     let told = enabled.mistakes();
     let told: Vec<_> = told.iter().map(|(key, text)| (&**key, &**text)).collect();
-    let types = "there are fake-hardware, ipmi, manual-management, redfish";
+    let types = "there are fake-hardware, idrac, intel-ipmi, ipmi, manual-management, redfish";
     assert_eq!(
         told,
         [
             (
                 "enabled_hardware_types",
                 &*format!(
-                    "names \"idrac\", which is no hardware type; `redfish` serves the same machines; {types}"
+                    "names \"ilo5\", which is no hardware type; `redfish` serves the same machines; {types}"
                 )
             ),
             (
@@ -221,4 +221,18 @@ fn an_image_of_glance_needs_a_login_there() {
         };
         assert!(reason.contains("Set [glance]"), "{reason}");
     }
+}
+
+#[test]
+fn aliases_are_shown_as_given_and_work_as_what_they_stand_for() {
+    let (mut dell, plain) = (
+        node("idrac", "{}").interfaces,
+        node("redfish", "{}").interfaces,
+    );
+    assert_eq!(Slot::Raid.of(&dell), "idrac-redfish");
+    for slot in Slot::ALL {
+        assert_eq!(slot.implementation(&dell), slot.of(&plain));
+        slot.set(&mut dell, slot.of(&plain).into());
+    }
+    assert_eq!(dell, plain, "no alias is left");
 }

@@ -24,6 +24,16 @@ pub const HARDWARE_TYPES: &[HardwareType] = &[
         own: fake_hardware,
     },
     HardwareType {
+        name: "idrac",
+        class: "IDRACHardware",
+        own: idrac_hardware,
+    },
+    HardwareType {
+        name: "intel-ipmi",
+        class: "IntelIPMIHardware",
+        own: intel_hardware,
+    },
+    HardwareType {
         name: "ipmi",
         class: "IPMIHardware",
         own: ipmi_hardware,
@@ -137,6 +147,34 @@ const fn redfish_hardware(slot: Slot) -> &'static [&'static str] {
     }
 }
 
+/// Ironic's lists, and after each alias the interface that it stands for.
+const fn idrac_hardware(slot: Slot) -> &'static [&'static str] {
+    match slot {
+        Slot::Bios => &["idrac-redfish", "redfish", "no-bios"],
+        Slot::Boot => &[
+            "ipxe",
+            "pxe",
+            "http-ipxe",
+            "http",
+            "idrac-redfish-virtual-media",
+            "redfish-virtual-media",
+            "redfish-https",
+        ],
+        Slot::Inspect => &["idrac-redfish", "redfish", "agent", "no-inspect"],
+        Slot::Management | Slot::Power => &["idrac-redfish", "redfish"],
+        Slot::Raid => &["idrac-redfish", "redfish", "no-raid", "agent"],
+        Slot::Vendor => &["idrac-redfish", "redfish", "no-vendor"],
+        _ => redfish_hardware(slot),
+    }
+}
+
+const fn intel_hardware(slot: Slot) -> &'static [&'static str] {
+    match slot {
+        Slot::Management => &["intel-ipmitool", "ipmitool"],
+        _ => ipmi_hardware(slot),
+    }
+}
+
 const fn manual_management(slot: Slot) -> &'static [&'static str] {
     match slot {
         Slot::Deploy => &[
@@ -195,8 +233,13 @@ const fn fake_hardware(slot: Slot) -> &'static [&'static str] {
 pub(super) fn properties_of(
     slot: Slot,
     interface: &str,
-) -> &'static [(&'static str, &'static str)] {
-    match (slot, interface) {
+) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let boot = match (slot, interface) {
+        (Slot::Boot, "redfish-virtual-media" | "redfish-https") => ISO,
+        (Slot::Management, "ipmitool" | "redfish") => BOOT_DEVICE,
+        _ => &[],
+    };
+    let own = match (slot, interface) {
         (_, "ipmitool" | "ipmitool-socat") => ipmi::properties(),
         (_, "redfish" | "redfish-virtual-media" | "redfish-https") => redfish::properties(),
         (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => RAMDISK,
@@ -206,8 +249,25 @@ pub(super) fn properties_of(
         (Slot::Vendor, "fake") => FAKE_VENDOR,
         (Slot::Deploy | Slot::Inspect | Slot::Power | Slot::Rescue, "fake") => FAKE_ANY,
         _ => &[],
-    }
+    };
+    own.iter().chain(boot).copied()
 }
+
+const BOOT_DEVICE: &[(&str, &str)] = &[(
+    "force_persistent_boot_device",
+    "Which boot devices baton sets for more than one boot: all (Always), none (Never), or that of the instance (Default). Optional.",
+)];
+
+const ISO: &[(&str, &str)] = &[
+    (
+        "deploy_iso",
+        "URL of an ISO image with the deploy agent, in place of deploy_kernel and deploy_ramdisk. Optional.",
+    ),
+    (
+        "rescue_iso",
+        "URL of an ISO image with the deploy agent for rescue. Optional.",
+    ),
+];
 
 const RAMDISK: &[(&str, &str)] = &[
     (

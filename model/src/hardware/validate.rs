@@ -4,8 +4,9 @@ use super::Slot;
 use crate::driver::console::ConsoleTarget;
 use crate::driver::python::is_truthy;
 use crate::driver::{DriverInfoError, ipmi, redfish};
-use crate::node::boot::wants_secure_boot;
-use crate::node::ramdisk::{boots_from_volume, own_medium};
+use crate::machine::BootMode;
+use crate::node::boot::{wanted_mode, wants_secure_boot};
+use crate::node::ramdisk::{boots_from_volume, boots_iso, is_rescued, named_medium};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use uuid::Uuid;
@@ -72,7 +73,7 @@ const OTHER_DEPLOYS: &[&str] = &["ansible", "anaconda", "bootc", "custom-agent"]
 #[must_use]
 pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation {
     let info = || node.driver_info.to_map();
-    let name = slot.of(&node.interfaces);
+    let name = slot.implementation(&node.interfaces);
     if let (Slot::Deploy, Err(reason)) = (slot, check_instance_traits(node)) {
         return Validation::Bad(reason.into());
     }
@@ -84,18 +85,16 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         return Validation::Bad(text.into());
     }
     match (slot, name) {
-        (Slot::Console, "ipmitool-shellinabox")
-        | (Slot::Boot, "redfish-https") => not_implemented(node, slot, name),
+        (Slot::Console, "ipmitool-shellinabox") => not_implemented(node, slot, name),
+        (_, "ipmitool-socat") if ipmi::parse(node.id, &info()).is_ok_and(|bmc| bmc.bridge.is_some()) => {
+            Validation::Bad(format!("Node {} has ipmi_bridging, and serial over LAN cannot be bridged.", node.id).into())
+        }
         (_, "ipmitool" | "ipmitool-socat") => Validation::of(ipmi::parse(node.id, &info())),
         (Slot::Console, "redfish-ssh" | "redfish-graphical") => Validation::of(ConsoleTarget::parse(node.id, name, &info())),
         (_, "redfish") => Validation::of(redfish::parse(node.id, &info())),
-        (Slot::Boot, "redfish-virtual-media") => {
-            match Validation::of(redfish::parse(node.id, &info())) {
-                Validation::Good => ramdisk(node, provided),
-                bad @ Validation::Bad(_) => bad,
-            }
-        }
-        (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => ramdisk(node, provided),
+        (Slot::Boot, _) if boots_iso(node) => iso(node, provided, is_rescued(node)),
+        (Slot::Rescue, "agent") if boots_iso(node) => iso(node, provided, true),
+        (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => ramdisk(node, provided, false),
         // They boot what the boot interface can boot.
         (Slot::Inspect | Slot::Rescue, "agent") => validate(node, Slot::Boot, provided),
         // Its volumes are records of their own: `object::volume::check` judges them.
@@ -186,12 +185,27 @@ fn unsupported(node: &NodeRecord, slot: Slot) -> Validation {
     )
 }
 
-/// Network boot needs a deploy kernel and ramdisk (Ironic `deploy_utils.check_for_missing_params`).
-fn ramdisk(node: &NodeRecord, provided: Provided) -> Validation {
-    if let Some(url) = own_medium(node) {
+/// A boot interface that has the BMC boot an ISO image.
+fn iso(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
+    if &*node.interfaces.boot == "redfish-https" && wanted_mode(node) != BootMode::Uefi {
+        let text = format!(
+            "The boot interface redfish-https of node {} needs UEFI. Set boot_mode:uefi in its capabilities.",
+            node.id
+        );
+        return Validation::Bad(text.into());
+    }
+    match Validation::of(redfish::parse(node.id, &node.driver_info.to_map())) {
+        Validation::Good => ramdisk(node, provided, is_rescue),
+        bad @ Validation::Bad(_) => bad,
+    }
+}
+
+/// The deploy agent needs an ISO image, or a kernel and a ramdisk (Ironic `deploy_utils.check_for_missing_params`).
+fn ramdisk(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
+    if let Some((key, url)) = named_medium(node, is_rescue) {
         let is_web = url.starts_with("http://") || url.starts_with("https://");
         let text = format!(
-            "driver_info/deploy_iso of node {} must be the URL of an ISO image that the BMC can reach.",
+            "driver_info/{key} of node {} must be the URL of an ISO image that the BMC can reach.",
             node.id
         );
         return if is_web {
@@ -201,14 +215,14 @@ fn ramdisk(node: &NodeRecord, provided: Provided) -> Validation {
         };
     }
     let info = node.driver_info.to_map();
-    let missing: Vec<String> = ["deploy_kernel", "deploy_ramdisk"]
+    let missing: Vec<String> = ["kernel", "ramdisk"]
         .into_iter()
         .zip([provided.kernel, provided.ramdisk])
         .filter(|(key, has_default)| {
-            let own = info.get(*key);
-            !has_default && own.is_none_or(|value| !is_truthy(value))
+            let has = |work| info.get(&format!("{work}_{key}")).is_some_and(is_truthy);
+            !(*has_default || has("deploy") || is_rescue && has("rescue"))
         })
-        .map(|(key, _)| format!("'driver_info.{key}'"))
+        .map(|(key, _)| format!("'driver_info.deploy_{key}'"))
         .collect();
     if missing.is_empty() {
         Validation::Good
@@ -224,7 +238,7 @@ fn ramdisk(node: &NodeRecord, provided: Provided) -> Validation {
     }
 }
 
-/// A machine that runs from a medium needs its address, and a drive.
+/// A machine that runs from a medium needs its address, and a way to boot it.
 fn live_medium(node: &NodeRecord) -> Validation {
     let info = node.instance_info.to_map();
     let medium = info.get("boot_iso").and_then(Value::as_str);
@@ -232,8 +246,8 @@ fn live_medium(node: &NodeRecord) -> Validation {
         medium.is_some_and(|url| url.starts_with("http://") || url.starts_with("https://"));
     let reason = if !is_web {
         "\"boot_iso\", the URL of an ISO image that the BMC can reach, must be provided in instance_info"
-    } else if &*node.interfaces.boot != "redfish-virtual-media" {
-        "The deploy interface 'ramdisk' needs the boot interface redfish-virtual-media"
+    } else if !boots_iso(node) {
+        "The deploy interface 'ramdisk' needs the boot interface redfish-virtual-media or redfish-https"
     } else {
         return Validation::Good;
     };

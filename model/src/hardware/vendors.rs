@@ -2,6 +2,16 @@
 
 use super::{HardwareType, Slot};
 
+/// The interface that an alias stands for. Other names stand for themselves.
+pub(super) fn resolve(name: &str) -> &str {
+    match name {
+        "idrac-redfish" => "redfish",
+        "idrac-redfish-virtual-media" => "redfish-virtual-media",
+        "intel-ipmitool" => "ipmitool",
+        own => own,
+    }
+}
+
 /// The hardware type for machines of this one.
 #[must_use]
 pub fn general_type(name: &str) -> Option<&'static str> {
@@ -15,20 +25,22 @@ pub fn general_type(name: &str) -> Option<&'static str> {
 /// The interface that does the same, if there is one.
 #[must_use]
 pub fn general_interface(slot: Slot, name: &str) -> Option<&'static str> {
-    let general = match name {
-        "idrac" | "idrac-wsman" | "idrac-redfish" | "ilo" | "ilo5" | "irmc" | "ibmc"
-        | "xclarity" => "redfish",
-        "idrac-redfish-virtual-media"
-        | "ilo-virtual-media"
-        | "ilo-uefi-https"
-        | "irmc-virtual-media"
-        | "redfish-https" => "redfish-virtual-media",
+    let general = match resolve(name) {
+        "idrac" | "idrac-wsman" | "ilo" | "ilo5" | "irmc" | "ibmc" | "xclarity" => "redfish",
+        "ilo-virtual-media" | "ilo-uefi-https" | "irmc-virtual-media" | "redfish-https" => {
+            "redfish-virtual-media"
+        }
         "ilo-ipxe" => "ipxe",
         "ilo-pxe" | "irmc-pxe" => "pxe",
-        "intel-ipmitool" => "ipmitool",
         own => own,
     };
+    known_interface(slot, general)
+}
+
+/// The interface of this very name, if there is one.
+#[must_use]
+pub fn known_interface(slot: Slot, name: &str) -> Option<&'static str> {
     let known = super::HARDWARE_TYPES.iter();
     let mut known = known.flat_map(|kind| kind.supported(slot));
-    known.find(|known| **known == general).copied()
+    known.find(|known| **known == name).copied()
 }

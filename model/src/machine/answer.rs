@@ -1,6 +1,7 @@
 //! What a machine can answer.
 
 use super::agent::AgentSteps;
+use super::bios_registry::BiosRegistry;
 use super::boot::{BootMode, BootState};
 use super::call::BmcSession;
 use super::event_log::LogPart;
@@ -30,7 +31,7 @@ pub enum Answer {
     Indicators(Vec<Indicator>),
     /// To `ReadSubscriptions`: each by its id, with the fields that a client may see.
     Subscriptions(Json),
-    /// To `Agent`: it is being done. What is known of it.
+    /// To `Agent`: it is being done. What is known of it. To `ReadBiosRegistry`: why it has to be asked for again later.
     Running(Box<str>),
     /// To `Agent`, with `ListSteps`.
     Steps(AgentSteps),
@@ -69,6 +70,9 @@ pub enum Answer {
     /// To `ReadLog`.
     #[serde(serialize_with = "Since::<2>::variant")]
     LogPart(Box<LogPart>),
+    /// To `ReadBiosRegistry`: `None` if the BMC has none that can be read.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    BiosRegistry(Option<BiosRegistry>),
 }
 
 /// What a read of the power state tells.

@@ -55,6 +55,9 @@ pub enum Call {
     /// Reads a part of the event log.
     #[serde(serialize_with = "Since::<2>::variant")]
     ReadLog(Box<LogSource>),
+    /// Reads what the BIOS settings can be.
+    #[serde(serialize_with = "Since::<2>::unit_variant")]
+    ReadBiosRegistry,
 }
 
 impl Call {
@@ -66,6 +69,7 @@ impl Call {
             Self::Identify => "identify",
             Self::ReadBoot => "get boot device",
             Self::ReadFirmware => "get firmware",
+            Self::ReadBiosRegistry => "get BIOS registry",
             Self::ReadInventory => "inspect",
             Self::ReadIndicators => "get indicators",
             Self::ReadSubscriptions => "get subscriptions",
@@ -108,6 +112,7 @@ impl Call {
     pub const fn is_long(&self) -> bool {
         match self {
             Self::ReadFirmware
+            | Self::ReadBiosRegistry
             | Self::ReadInventory
             | Self::ReadIndicators
             | Self::ReadSubscriptions
@@ -128,7 +133,10 @@ impl Call {
     #[must_use]
     pub const fn is_laborious(&self) -> bool {
         match self {
-            Self::ReadFirmware | Self::ReadInventory | Self::ReadStorage => true,
+            Self::ReadFirmware
+            | Self::ReadBiosRegistry
+            | Self::ReadInventory
+            | Self::ReadStorage => true,
             Self::Send { command, .. } => command.is_laborious(),
             _ => false,
         }

@@ -48,6 +48,9 @@ pub enum BmcCommand {
     /// Delete all entries of the event log.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     ClearLog,
+    /// Boot the image at this address: Redfish boot override with `HttpBootUri`.
+    #[serde(serialize_with = "Since::<2>::variant")]
+    SetHttpBoot(Box<(BootOrder, Box<str>)>),
 }
 
 impl BmcCommand {
@@ -62,6 +65,7 @@ impl BmcCommand {
                 )
             }
             Self::SetBootDevice(_)
+            | Self::SetHttpBoot(_)
             | Self::SetBootMode(_)
             | Self::SetSecureBoot(_)
             | Self::ApplyBios(_)
@@ -88,6 +92,7 @@ impl BmcCommand {
                 | Self::ClearLog
                 | Self::EjectMedia(_)
                 | Self::InsertMedia(_)
+                | Self::SetHttpBoot(_)
                 | Self::Job(_)
         )
     }
@@ -118,6 +123,7 @@ impl BmcCommand {
         match self {
             Self::Power(action) => action.operation(),
             Self::SetBootDevice(_) => "set boot device",
+            Self::SetHttpBoot(_) => "set HTTP boot",
             Self::SetBootMode(_) => "set boot mode",
             Self::SetSecureBoot(_) => "set secure boot",
             Self::ApplyBios(_) => "apply BIOS settings",

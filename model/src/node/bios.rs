@@ -7,6 +7,7 @@ use crate::command::NodeChange;
 use crate::json::Json;
 use crate::machine::Findings;
 use crate::object::Kind;
+use crate::state::ClusterState;
 use serde_json::{Map, Value, json};
 
 /// A value as the table of settings keeps it; `None` for what is no value.
@@ -71,6 +72,20 @@ pub(crate) fn findings(node: &NodeRecord, found: Findings) -> impl Iterator<Item
     [(Kind::Bios, bios), (Kind::Firmware, firmware)]
         .into_iter()
         .filter_map(|(kind, body)| Some(NodeChange::Findings { kind, body: body? }))
+}
+
+/// Keeps a registry out of the log that is stored already.
+pub fn omit_known_registry(changes: &mut [NodeChange], state: &ClusterState) {
+    for change in changes {
+        if let NodeChange::BiosRegistry(registry) = change
+            && state
+                .objects()
+                .get(Kind::BiosRegistry, registry.id)
+                .is_some()
+        {
+            registry.body = Json::EMPTY;
+        }
+    }
 }
 
 /// The table that a fake BIOS has after a step: what it was told and nothing else (Ironic `drivers/modules/fake.py`).

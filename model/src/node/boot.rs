@@ -166,6 +166,18 @@ pub fn remembered(node: &NodeRecord) -> Option<BootDevice> {
     }
 }
 
+/// Whether a boot device that baton chooses itself is to last, if `force_persistent_boot_device` decides it. Its former values are
+/// booleans, of which only true has an effect.
+pub(super) fn forced_persistence(node: &NodeRecord) -> Option<bool> {
+    const KEY: &str = "force_persistent_boot_device";
+    let info = node.driver_info.to_map();
+    match info.get(KEY)?.as_str() {
+        Some("Always") => Some(true),
+        Some("Never") => Some(false),
+        _ => flag(&info, KEY).filter(|is_on| *is_on),
+    }
+}
+
 /// `ipmi_force_boot_device`.
 fn is_forced(node: &NodeRecord) -> bool {
     flag(&node.driver_info.to_map(), "ipmi_force_boot_device") == Some(true)

@@ -25,6 +25,8 @@ pub struct Context<'a> {
     pub now: Mono,
     /// Wall now, for labels.
     pub wall: WallMs,
+    /// The feature level of the cluster.
+    pub level: u32,
     /// Until when this conductor may act on the node. Past it nothing is sent to a BMC.
     pub lease_until: Mono,
     /// Whether this conductor owns the node now. A holder that does not finishes its work and begins nothing new.
@@ -42,8 +44,6 @@ pub struct Context<'a> {
     /// The objects that the work at hand reads: the [inputs](crate::inspection::report::inputs) of an inspection, the runbook of
     /// automated cleaning.
     pub written: &'a [Arc<Object>],
-    /// The feature level of the cluster.
-    pub level: u32,
     /// The options.
     pub knobs: &'a Knobs,
     /// The name of this conductor, for texts.

@@ -31,6 +31,8 @@ pub type Chance = [u64; 6];
 pub enum BootWay {
     /// As a virtual CD of the BMC.
     Media,
+    /// As the same ISO image, which the firmware fetches itself (UEFI HTTP boot).
+    Http,
     /// Over the network: the machine fetches a script that is made for it.
     Network,
 }
@@ -41,6 +43,7 @@ impl BootWay {
     pub fn of(node: &NodeRecord) -> Option<Self> {
         match &*node.interfaces.boot {
             "redfish-virtual-media" => Some(Self::Media),
+            "redfish-https" => Some(Self::Http),
             "ipxe" | "http-ipxe" | "pxe" | "http" => Some(Self::Network),
             _ => None,
         }
@@ -51,6 +54,7 @@ impl BootWay {
     pub const fn device(self) -> BootDevice {
         match self {
             Self::Media => BootDevice::Cdrom,
+            Self::Http => BootDevice::UefiHttp,
             Self::Network => BootDevice::Pxe,
         }
     }
@@ -66,18 +70,55 @@ pub fn boots_from_volume(node: &NodeRecord) -> bool {
         && !node.instance_info.to_map().contains_key("image_source")
 }
 
-/// The ISO image with the deploy agent that the operator has made for this node (`driver_info/deploy_iso`); its kernel parameters
-/// name the address of the API. Only a virtual drive can have it.
+/// Whether the node's boot interface boots ISO images.
 #[must_use]
-pub fn own_medium(node: &NodeRecord) -> Option<String> {
-    if &*node.interfaces.boot != "redfish-virtual-media"
-        || !node.driver_info.as_str().contains("deploy_iso")
-    {
+pub fn boots_iso(node: &NodeRecord) -> bool {
+    matches!(BootWay::of(node), Some(BootWay::Media | BootWay::Http))
+}
+
+/// Whether the ramdisk that the node boots now is for a rescue.
+#[must_use]
+pub const fn is_rescued(node: &NodeRecord) -> bool {
+    matches!(
+        node.provision_state,
+        ProvisionState::Rescuing | ProvisionState::RescueWait
+    )
+}
+
+/// The key in `driver_info` and the address of an ISO image with the deploy agent that the operator has made. Its kernel parameters
+/// name the address of the API. The same agent rescues, so files of its own for that are a choice.
+pub(crate) fn named_medium(node: &NodeRecord, is_rescue: bool) -> Option<(&'static str, String)> {
+    if !boots_iso(node) || !node.driver_info.as_str().contains("_iso") {
         return None;
     }
     let info = node.driver_info.to_map();
-    let url = info.get("deploy_iso")?.as_str()?;
-    (!url.is_empty()).then(|| url.to_owned())
+    let given = |key: &'static str| {
+        let url = info.get(key)?.as_str()?;
+        (!url.is_empty()).then(|| (key, url.to_owned()))
+    };
+    if is_rescue
+        && given("rescue_iso")
+            .or_else(|| given("rescue_ramdisk"))
+            .is_some()
+    {
+        return given("rescue_iso");
+    }
+    given("deploy_iso")
+}
+
+/// The operator's ISO image for the work that the node is in.
+#[must_use]
+pub fn own_medium(node: &NodeRecord) -> Option<String> {
+    named_medium(node, is_rescued(node)).map(|(_, url)| url)
+}
+
+/// Whether an address is that of an ISO image which baton has made: `…/NODE/TOKEN/boot.iso`.
+#[must_use]
+pub fn is_medium_url(url: &str) -> bool {
+    let node = url
+        .strip_suffix("/boot.iso")
+        .and_then(|folder| folder.rsplit('/').nth(1));
+    node.is_some_and(|node| uuid::Uuid::try_parse(node).is_ok())
 }
 
 /// What a deploy agent says of itself in a heartbeat.
@@ -186,11 +227,11 @@ impl Ramdisk {
         &self.token
     }
 
-    /// The token, for whoever looks it up first. On a virtual medium that baton has made, the agent has it already.
+    /// The token, for whoever looks it up first. On an ISO image that baton has made, the agent has it already.
     #[must_use]
     pub fn token_to_give(&self, node: &NodeRecord) -> Option<&str> {
         let is_free = !self.boot.was_looked_up && self.url.is_none();
-        let has_it = BootWay::of(node) == Some(BootWay::Media) && own_medium(node).is_none();
+        let has_it = boots_iso(node) && own_medium(node).is_none();
         (is_free && !has_it).then_some(&self.token)
     }
 

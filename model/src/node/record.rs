@@ -14,6 +14,7 @@ use crate::level::Since;
 use crate::machine::Tenant;
 use crate::machine::{Health, LogAlarm};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Why baton itself put a node into maintenance; Ironic's `fault`.
@@ -66,6 +67,9 @@ pub struct Interfaces {
     pub rescue: Box<str>,
     pub storage: Box<str>,
     pub vendor: Box<str>,
+    /// By slot: the name that the API shows, where that is a maker's name for the interface above.
+    #[serde(default, with = "Since::<2>")]
+    pub aliases: BTreeMap<Box<str>, Box<str>>,
 }
 
 impl Interfaces {
@@ -155,6 +159,9 @@ pub struct NodeRecord {
     /// The last critical entry in the event log of its BMC.
     #[serde(default, with = "Since::<2>")]
     pub log_alarm: Option<Box<LogAlarm>>,
+    /// The id of the object that says what its BIOS settings can be.
+    #[serde(default, with = "Since::<2>")]
+    pub bios_registry: Option<Uuid>,
 
     /// `name`
     pub name: Option<Box<str>>,

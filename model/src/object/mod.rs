@@ -70,11 +70,14 @@ pub enum Kind {
     /// What the running inspection of a node has stored; its id is the node's.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     Report,
+    /// What BIOS settings can be; all nodes with the same `bios_registry` share it.
+    #[serde(serialize_with = "Since::<2>::unit_variant")]
+    BiosRegistry,
 }
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Port,
         Self::Portgroup,
         Self::Chassis,
@@ -89,6 +92,7 @@ impl Kind {
         Self::Bios,
         Self::Firmware,
         Self::Report,
+        Self::BiosRegistry,
     ];
 
     /// The noun of messages, as in `Port X could not be found.`
@@ -107,6 +111,7 @@ impl Kind {
             Self::History => "Node history record",
             Self::Inventory => "Node inventory record",
             Self::Bios => "BIOS settings",
+            Self::BiosRegistry => "BIOS registry",
             Self::Firmware => "Firmware components",
             Self::Report => "Inspection report",
         }
@@ -194,6 +199,7 @@ impl Object {
             | Kind::History
             | Kind::Inventory
             | Kind::Bios
+            | Kind::BiosRegistry
             | Kind::Firmware
             | Kind::Report => None,
         }

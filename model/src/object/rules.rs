@@ -76,6 +76,7 @@ pub(crate) fn check_replace(
             | Kind::History
             | Kind::Inventory
             | Kind::Bios
+            | Kind::BiosRegistry
             | Kind::Firmware
             | Kind::Report => {}
         }
@@ -143,6 +144,7 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
         | Kind::History
         | Kind::Inventory
         | Kind::Bios
+        | Kind::BiosRegistry
         | Kind::Firmware
         | Kind::Report => {}
     }

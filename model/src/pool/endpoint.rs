@@ -48,7 +48,12 @@ impl MachineKey {
     pub fn of(node: NodeId, target: &BmcTarget) -> Option<Self> {
         let BmcKey(bmc) = Endpoint::of(node, target, BlockPrefix::default()).bmc;
         match target {
-            BmcTarget::Ipmi(_) => Some(Self(bmc)),
+            BmcTarget::Ipmi(ipmi) => {
+                let hops = ipmi.bridge.iter().flat_map(|bridge| bridge.hops());
+                Some(Self(
+                    hops.fold(bmc, |key, hop| fnv(key, &[hop.channel, hop.address])),
+                ))
+            }
             BmcTarget::Redfish(redfish) => {
                 // One service may stand for many machines, told apart by the path of the service or of the system.
                 let service = fnv(bmc, redfish.root.trim_end_matches('/').as_bytes());

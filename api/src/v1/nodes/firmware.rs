@@ -5,6 +5,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::out::time;
 use crate::http::reply::Reply;
+use baton_model::machine::BiosRegistry;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object};
 use serde_json::{Map, Value, json};
@@ -12,19 +13,6 @@ use std::sync::Arc;
 
 /// Fields of a setting besides its name and links, as a list shows them.
 const SHORT: [&str; 3] = ["value", "created_at", "updated_at"];
-
-/// Those that come from the attribute registry.
-const REGISTRY: [&str; 9] = [
-    "attribute_type",
-    "allowable_values",
-    "lower_bound",
-    "max_length",
-    "min_length",
-    "read_only",
-    "reset_required",
-    "unique",
-    "upper_bound",
-];
 
 /// What is kept of a node, by name.
 fn kept(
@@ -35,6 +23,25 @@ fn kept(
     let object = cluster.state().objects().get(kind, node.id.0).cloned();
     let all = object.as_ref().map(|object| object.body.to_map());
     (all.unwrap_or_default(), object)
+}
+
+/// The BIOS settings of a node, each with what the registry says of it.
+fn described(cluster: &Cluster, node: &NodeRecord) -> (Map<String, Value>, Option<Arc<Object>>) {
+    let (mut settings, object) = kept(cluster, node, Kind::Bios);
+    let find = |id| {
+        cluster
+            .state()
+            .objects()
+            .get(Kind::BiosRegistry, id)
+            .cloned()
+    };
+    let registry = node.bios_registry.and_then(find);
+    for (name, row) in registry.iter().flat_map(|registry| registry.body.to_map()) {
+        if let (Some(Value::Object(setting)), Value::Array(row)) = (settings.get_mut(&name), row) {
+            setting.extend(BiosRegistry::FIELDS.map(str::to_owned).into_iter().zip(row));
+        }
+    }
+    (settings, object)
 }
 
 fn times(object: Option<&Arc<Object>>) -> (Value, Value) {
@@ -77,7 +84,7 @@ fn setting(
 fn all_fields(call: &Call) -> Vec<&'static str> {
     let mut fields = SHORT.to_vec();
     if call.version.has(74) {
-        fields.extend(REGISTRY);
+        fields.extend(BiosRegistry::FIELDS);
     }
     fields
 }
@@ -113,7 +120,7 @@ pub(crate) async fn bios(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         }
     };
     let node = cluster.node(&call).await?;
-    let (known, object) = kept(&cluster, &node, Kind::Bios);
+    let (known, object) = described(&cluster, &node);
     let list: Vec<Value> = known
         .iter()
         .map(|(name, known)| setting(&call, &node, name, known, object.as_ref(), &fields))
@@ -125,7 +132,7 @@ pub(crate) async fn bios(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 pub(crate) async fn bios_setting(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
     let name = call.segment(1);
-    let (known, object) = kept(&cluster, &node, Kind::Bios);
+    let (known, object) = described(&cluster, &node);
     let found = known.get(name).ok_or_else(|| {
         ApiError::not_found(format!(
             "Node {} doesn't have a BIOS setting '{name}'",

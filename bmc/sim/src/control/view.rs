@@ -53,7 +53,7 @@ pub(super) fn details(farm: &Shared, machine: u32) -> Option<Value> {
     view["sessions"] = json!({"ipmi": ipmi, "redfish": redfish});
     view["locked_until_ms"] = json!(bmc.core.guard.locked_until(now).map(|until| until.0));
     view["counters"] = json!(bmc.core.counters);
-    let boot = bmc.redfish().boot;
+    let boot = bmc.redfish().boot.clone();
     view["boot"] = json!({
         "target": boot.target, "enabled": boot.enabled, "mode": boot.mode, "secure": bmc.redfish().secure_boot,
     });

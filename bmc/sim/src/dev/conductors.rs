@@ -18,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// it has no deploy agent.
 const INTERFACES: &str = r#"enabled_hardware_types = ["fake-hardware", "ipmi", "redfish", "manual-management"]
 enabled_bios_interfaces = ["no-bios", "redfish", "fake"]
-enabled_boot_interfaces = ["ipxe", "pxe", "redfish-virtual-media", "fake"]
+enabled_boot_interfaces = ["ipxe", "pxe", "redfish-virtual-media", "redfish-https", "fake"]
 enabled_console_interfaces = ["ipmitool-socat", "no-console", "redfish-ssh", "redfish-graphical", "fake"]
 enabled_deploy_interfaces = ["autodetect", "direct", "ramdisk", "bootc", "fake", "noop"]
 enabled_firmware_interfaces = ["no-firmware", "redfish", "fake"]

@@ -91,7 +91,7 @@ impl Bios {
         json!({
             "@odata.id": path,
             "@odata.type": "#Bios.v1_2_0.Bios",
-            "Id": "Bios", "Name": "BIOS Settings",
+            "Id": "Bios", "Name": "BIOS Settings", "AttributeRegistry": super::registry::NAME,
             "Attributes": self.settings(core, mode),
             "ResetBiosToDefaultsPending": resets,
             "Actions": {"#Bios.ResetBios": {"target": format!("{path}/Actions/Bios.ResetBios")}},

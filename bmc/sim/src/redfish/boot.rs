@@ -8,8 +8,8 @@ const ENABLED: &[&str] = &["Disabled", "Once", "Continuous"];
 const LEDS: &[&str] = &["Off", "Lit", "Blinking"];
 const MODES: &[&str] = &["UEFI", "Legacy"];
 
-/// The override, and the light. Each value is one of a fixed list, so it costs no allocation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The override, and the light. Words are from fixed lists, so they cost no allocation.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Boot {
     /// `BootSourceOverrideTarget`.
     pub target: &'static str,
@@ -17,6 +17,8 @@ pub struct Boot {
     pub enabled: &'static str,
     /// `BootSourceOverrideMode`.
     pub mode: &'static str,
+    /// `HttpBootUri`.
+    pub http_uri: Option<Box<str>>,
     /// `IndicatorLED` of the system, which is changed with it.
     pub led: &'static str,
 }
@@ -27,6 +29,7 @@ impl Default for Boot {
             target: "None",
             enabled: "Disabled",
             mode: "UEFI",
+            http_uri: None,
             led: "Off",
         }
     }
@@ -34,11 +37,11 @@ impl Default for Boot {
 
 impl Boot {
     /// Applies a `PATCH` body, all of it or nothing.
-    pub(super) fn patched(self, body: &[u8], habits: &Habits) -> Result<Self, Box<Answer>> {
+    pub(super) fn patched(&self, body: &[u8], habits: &Habits) -> Result<Self, Box<Answer>> {
         let Ok(Value::Object(patch)) = serde_json::from_slice::<Value>(body) else {
             return Err(Box::new(Answer::malformed()));
         };
-        let mut boot = self;
+        let mut boot = self.clone();
         for (key, value) in &patch {
             match (key.as_str(), value) {
                 ("Boot", Value::Object(fields)) => {
@@ -58,6 +61,10 @@ impl Boot {
 
     fn set(&mut self, field: &str, value: &Value, habits: &Habits) -> Result<(), Box<Answer>> {
         let (slot, list) = match field {
+            "HttpBootUri" if habits.boot_targets.contains(&"UefiHttp") => {
+                self.http_uri = value.as_str().map(Into::into);
+                return Ok(());
+            }
             "BootSourceOverrideTarget" => (&mut self.target, habits.boot_targets),
             "BootSourceOverrideEnabled" => (&mut self.enabled, ENABLED),
             "BootSourceOverrideMode" => (&mut self.mode, MODES),

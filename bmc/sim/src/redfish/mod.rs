@@ -18,6 +18,7 @@ pub mod parts;
 pub mod personality;
 mod raid;
 pub mod recorded;
+mod registry;
 mod resets;
 mod resource;
 mod sensors;
@@ -203,6 +204,9 @@ impl RedfishFace {
                 parts::answer(core, request, place, (one, two, last))
             }
             ((_, _, Some("LogServices")), _) => event_log::answer(core, request, rest),
+            (("Registries", file, language), (None, None)) => {
+                registry::answer(request, (file, language))
+            }
             (("EventService", one, two), (None, None)) => self.extras.events(request, (one, two)),
             (("Managers", Some(id), Some("VirtualMedia")), (one, two)) if id == person.manager => {
                 self.media.answer(core, now, request, [one, two, last])

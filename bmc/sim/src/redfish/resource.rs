@@ -34,7 +34,7 @@ pub(super) fn service_root(core: &Core, prefix: &str) -> Value {
         "UUID": Uuid::from_bytes(core.guid()).to_string(),
         "Systems": at("/Systems"), "Managers": at("/Managers"), "Chassis": at("/Chassis"),
         "SessionService": at("/SessionService"), "EventService": at("/EventService"),
-        "UpdateService": at("/UpdateService"), "Tasks": at("/TaskService"),
+        "UpdateService": at("/UpdateService"), "Tasks": at("/TaskService"), "Registries": at("/Registries"),
         "Links": {"Sessions": at("/SessionService/Sessions")},
     })
 }

@@ -49,7 +49,7 @@ impl RedfishFace {
                 match self.boot.patched(request.body, &core.personality.habits) {
                     Ok(boot) => {
                         self.boot = boot;
-                        self.first_device.is_virtual &= boot.target == "None";
+                        self.first_device.is_virtual &= self.boot.target == "None";
                         self.boot_version = self.boot_version.wrapping_add(1);
                         Answer {
                             etag: Some(self.etag(core, now)),
@@ -155,7 +155,7 @@ impl RedfishFace {
             .habits
             .boot_settings
             .map_or("", |settings| settings.id);
-        let boot = self.boot;
+        let boot = &self.boot;
         let body = json!({
             "@odata.type": "#ComputerSystem.v1_13_0.ComputerSystem",
             "@odata.id": format!("{}{ROOT}/Systems/{}/{id}", request.prefix, person.system),
@@ -187,7 +187,7 @@ impl RedfishFace {
             core,
             request.prefix,
             power,
-            self.boot,
+            &self.boot,
             &etag,
             self.jobs.bios.as_deref(),
         );
@@ -222,7 +222,7 @@ fn write_system(
     core: &Core,
     prefix: &str,
     power: PowerReading,
-    boot: Boot,
+    boot: &Boot,
     etag: &str,
     updated: Option<&str>,
 ) -> std::fmt::Result {
@@ -278,6 +278,9 @@ fn write_system(
         )?;
         write_list(out, p.habits.boot_targets);
         out.push(']');
+    }
+    if settings.is_none() && p.habits.boot_targets.contains(&"UefiHttp") {
+        write!(out, r#","HttpBootUri":{}"#, json!(boot.http_uri))?;
     }
     out.push('}');
     if let Some(settings) = settings {

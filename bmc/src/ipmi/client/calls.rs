@@ -51,6 +51,7 @@ impl IpmiClient {
                 )))
             }
             Call::ReadFirmware
+            | Call::ReadBiosRegistry
             | Call::ReadInventory
             | Call::ReadIndicators
             | Call::ReadSubscriptions

@@ -141,14 +141,16 @@ impl Table {
         self.warm.len()
     }
 
-    /// The open session with a BMC, if it was opened for this target.
+    /// The open session with a BMC, if it serves this target.
     pub(super) fn session_ids(
         &self,
         address: SocketAddr,
         target: &IpmiTarget,
     ) -> Option<SessionIds> {
         let peer = self.peer(*self.by_address.get(&address)?)?;
-        (**peer.conversation.target() == *target)
+        peer.conversation
+            .target()
+            .shares_session_with(target)
             .then(|| peer.conversation.session_ids())
             .flatten()
     }
@@ -417,16 +419,15 @@ impl Table {
             return;
         };
         let known = Arc::ptr_eq(peer.conversation.target(), &call.target)
-            || **peer.conversation.target() == *call.target;
+            || peer.conversation.target().shares_session_with(&call.target);
         if !known || peer.conversation.is_stale(now) {
             self.farewell(slot, fx);
         }
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;
         };
-        if !known {
-            peer.conversation.retarget(call.target);
-        }
+        // Also in the same session: the target says which machine is meant.
+        peer.conversation.retarget(call.target);
         peer.running = Some((call.serial, call.caller));
         self.out.clear();
         let mut io = Io {

@@ -1,8 +1,10 @@
 //! A job in the open session: first the privilege level that it needs, then its command, and what the answer means.
 
+use super::bridge;
 use super::link::Link;
 use super::refusal::Refusal;
 use super::{Conversation, Ignored, Io, Job, PROOF_AFTER, Phase, Progress, Reply, Running, Step};
+use crate::ipmi::wire::bridge::is_confirmation;
 use crate::ipmi::wire::code::CompletionCode;
 use crate::ipmi::wire::command::{Command, decode_privilege};
 use crate::ipmi::wire::packet::Packet20;
@@ -59,7 +61,7 @@ impl Conversation {
                 io.out.extend_from_slice(frozen);
             } else {
                 let command = Self::step_command(&self.target, link, running);
-                link.send(&command, io);
+                link.send(&command, bridge::of(&self.target, &command), io);
                 if running.step == Step::Command && running.job.at_most_once() {
                     running.frozen = Some(io.out.as_slice().into());
                 }
@@ -78,7 +80,8 @@ impl Conversation {
             return Err(Ignored::Unexpected);
         };
         let command = Self::step_command(&self.target, link, running);
-        let response = link.receive(packet, &command, io.clear)?;
+        let way = bridge::of(&self.target, &command);
+        let response = link.receive(packet, &command, way, io.clear)?;
         link.heard_at = now;
         let (step, job, code) = (running.step, running.job, response.code);
         let refusal = Refusal::new(&self.target, job);
@@ -108,7 +111,17 @@ impl Conversation {
             self.observe(false, now);
             return Ok(self.send_step(now, io));
         }
-        let result = conclude(job, code, response.data, refusal);
+        let is_from_bridge =
+            way.is_some() && (is_confirmation(&response) || code == CompletionCode::TIMEOUT);
+        if is_from_bridge && code == CompletionCode::OK {
+            running.forwarded = true;
+            return Ok(self.waiting());
+        }
+        let result = if is_from_bridge {
+            Err(bridge::failure(refusal, code))
+        } else {
+            conclude(job, code, response.data, refusal)
+        };
         self.observe(false, now);
         if job == Job::Close {
             self.phase = Phase::Closed;

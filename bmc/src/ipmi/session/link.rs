@@ -4,12 +4,13 @@ use super::handshake::Opened;
 use super::job::SessionIds;
 use super::{Ignored, Io};
 use crate::ipmi::wire::Encode;
+use crate::ipmi::wire::bridge::{Bridged, innermost, is_confirmation};
 use crate::ipmi::wire::command::Command;
 use crate::ipmi::wire::crypto::TrafficKeys;
 use crate::ipmi::wire::message::{CONSOLE_ADDRESS, REQUEST_SEQUENCE_MASK, Request, Response};
 use crate::ipmi::wire::packet::{Packet20, PayloadType};
 use crate::ipmi::wire::window::SequenceWindow;
-use baton_model::driver::ipmi::Privilege;
+use baton_model::driver::ipmi::{Bridge, Privilege};
 use baton_model::env::Mono;
 use rand::Rng as _;
 
@@ -78,7 +79,7 @@ impl Link {
 
     /// Puts `command` into `io.out` under a fresh session sequence number and the current request number: a BMC may
     /// recognise the repetition (§6.12.13, §13.8), but must not take it for a replay.
-    pub(super) fn send(&mut self, command: &Command, io: &mut Io<'_>) {
+    pub(super) fn send(&mut self, command: &Command, bridge: Option<Bridge>, io: &mut Io<'_>) {
         let data = command.data();
         let request = Request {
             netfn: command.netfn(),
@@ -88,7 +89,10 @@ impl Link {
             command: command.number(),
             data: data.as_bytes(),
         };
-        self.seal(PayloadType::Ipmi, &request, io);
+        match bridge {
+            Some(bridge) => self.seal(PayloadType::Ipmi, &Bridged(bridge, request), io),
+            None => self.seal(PayloadType::Ipmi, &request, io),
+        }
     }
 
     /// Puts a packet into `io.out`.
@@ -119,19 +123,22 @@ impl Link {
         Ok(())
     }
 
-    /// Opens an answer and pairs it with `command`.
+    /// Opens an answer and pairs it with `command`. With a bridge, it may be a confirmation from a controller on the way.
     pub(super) fn receive<'a>(
         &mut self,
         packet: &Packet20<'_>,
         command: &Command,
+        bridge: Option<Bridge>,
         clear: &'a mut Vec<u8>,
     ) -> Result<Response<'a>, Ignored> {
         self.open(packet, PayloadType::Ipmi, clear)?;
-        let response = Response::decode(clear)?;
-        if !self.is_current(response.sequence)
-            || response.netfn != command.netfn()
-            || response.command != command.number()
-        {
+        let response = match bridge {
+            Some(bridge) => innermost(bridge, clear)?,
+            None => Response::decode(clear)?,
+        };
+        let fits = (response.netfn, response.command) == (command.netfn(), command.number())
+            || bridge.is_some() && is_confirmation(&response);
+        if !self.is_current(response.sequence) || !fits {
             return Err(Ignored::Unexpected);
         }
         Ok(response)

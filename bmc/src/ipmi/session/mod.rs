@@ -5,6 +5,7 @@
 //! (`command`), and opens a new session when the BMC has forgotten the old one. The one invariant: a command that must not
 //! run twice ([`Job::at_most_once`]) leaves in one session only, under one sequence number only.
 
+mod bridge;
 mod command;
 mod console;
 mod handshake;
@@ -109,6 +110,8 @@ struct Running {
     opened_here: bool,
     /// The level was raised because the BMC asked for it, so it is not raised again.
     raised: bool,
+    /// The BMC has passed the command on to another controller, so it knows the session.
+    forwarded: bool,
     /// A command that must not run twice, as it was sent.
     frozen: Option<Box<[u8]>>,
     /// Datagrams sent for the job in all.
@@ -158,11 +161,13 @@ impl Conversation {
         &self.target
     }
 
-    /// Other credentials or levels for the same BMC. What was learned about the BMC stays; an open session does not,
-    /// so say [`Self::farewell`] first.
+    /// Another machine, or other credentials, at the same BMC. What was learned about the BMC stays. An open session stays only if
+    /// both share it; otherwise say [`Self::farewell`] first.
     pub fn retarget(&mut self, target: Arc<IpmiTarget>) {
+        if !self.target.shares_session_with(&target) {
+            self.phase = Phase::Closed;
+        }
         self.target = target;
-        self.phase = Phase::Closed;
     }
 
     /// The open session's ids.
@@ -208,7 +213,7 @@ impl Conversation {
         if let Phase::Open(link) = &mut self.phase {
             let own = link.ids().bmc;
             link.next_request();
-            link.send(&Command::CloseSession(own), io);
+            link.send(&Command::CloseSession(own), None, io);
         }
         self.phase = Phase::Closed;
     }
@@ -222,6 +227,7 @@ impl Conversation {
             step: Step::Command,
             opened_here: false,
             raised: false,
+            forwarded: false,
             frozen: None,
             sends: 0,
             sends_here: 0,
@@ -230,6 +236,9 @@ impl Conversation {
             asked_at: now,
             repeat_at: now,
         });
+        if let Err(error) = bridge::check(&self.target, job) {
+            return self.finish(Err(error));
+        }
         let own = self.session_ids().map(|ids| ids.bmc);
         if job.bound_to().is_some_and(|id| own != Some(id)) {
             let error = Refusal::new(&self.target, job).session_over();
@@ -287,6 +296,10 @@ impl Conversation {
             return Progress::Waiting(Mono(u64::MAX));
         };
         if now >= running.deadline {
+            if running.forwarded {
+                let error = bridge::unanswered(Refusal::new(&self.target, running.job));
+                return self.finish(Err(error));
+            }
             let within = running.deadline.since(running.started);
             let error = Refusal::new(&self.target, running.job).silent(within, running.sends);
             // Whoever is silent for a whole budget has likely forgotten the session too.
@@ -310,6 +323,7 @@ impl Conversation {
                     SENDS_WARM
                 };
                 let movable = !running.opened_here
+                    && !running.forwarded
                     && running.frozen.is_none()
                     && running.job.bound_to().is_none();
                 if movable && running.sends_here >= limit {

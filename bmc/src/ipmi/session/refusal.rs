@@ -28,13 +28,18 @@ impl<'a> Refusal<'a> {
         }
     }
 
-    /// `address:port`, with brackets around IPv6.
+    /// `address:port`, with brackets around IPv6, and the controller behind it.
     pub(crate) fn bmc(&self) -> Box<str> {
         let IpmiTarget { address, port, .. } = self.target;
+        let behind = self
+            .target
+            .bridge
+            .map(|bridge| format!(" ({bridge})"))
+            .unwrap_or_default();
         if address.contains(':') {
-            format!("[{address}]:{port}").into()
+            format!("[{address}]:{port}{behind}").into()
         } else {
-            format!("{address}:{port}").into()
+            format!("{address}:{port}{behind}").into()
         }
     }
 

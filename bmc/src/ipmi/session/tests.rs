@@ -11,8 +11,9 @@ use crate::ipmi::wire::packet::{Packet20, PayloadType, decode, encode_setup};
 use crate::ipmi::wire::rakp::{
     OpenGranted, OpenRequest, OpenResponse, Rakp1, Rakp2, Rakp2Granted, Rakp3, Rakp4,
 };
+use crate::ipmi::wire::raw::RawCommand;
 use crate::ipmi::wire::window::SequenceWindow;
-use baton_model::driver::ipmi::{IPMI_PORT, IpmiProtocol, Privilege};
+use baton_model::driver::ipmi::{Bridge, Hop, IPMI_PORT, IpmiProtocol, Privilege};
 use baton_model::machine::PowerReading;
 use baton_model::secret::Secret;
 use proptest::prelude::*;
@@ -31,6 +32,7 @@ fn target() -> IpmiTarget {
         cipher_suite: None,
         kg: None,
         keep_boot: None,
+        bridge: None,
     }
 }
 
@@ -253,7 +255,9 @@ impl FakeBmc {
             return None;
         }
         let request = Request::decode(&clear).unwrap();
-        let command = Command::decode(request.netfn, request.command, request.data).unwrap();
+        let other = Command::Raw(RawCommand::new(request.netfn, request.command, []));
+        let command =
+            Command::decode(request.netfn, request.command, request.data).unwrap_or(other);
         let mut data = Vec::new();
         let mut code = self.refuse_command.unwrap_or(CompletionCode::OK);
         let mut closes = None;
@@ -414,6 +418,28 @@ fn a_cold_read_takes_four_round_trips_and_a_warm_one_takes_one() {
     );
     assert_eq!(world.read(), ON);
     assert_eq!((world.bmc.heard, world.bmc.opened), (5, 1));
+}
+
+#[test]
+fn a_silent_blade_is_no_silent_bmc_and_costs_no_session() {
+    let mut world = World::new(target());
+    assert_eq!(world.read(), ON);
+    let blade = Hop {
+        channel: 0,
+        address: 0x82,
+    };
+    let bridge = Some(Bridge {
+        local: 0x20,
+        transit: None,
+        target: blade,
+    });
+    world
+        .conversation
+        .retarget(Arc::new(IpmiTarget { bridge, ..target() }));
+    let told = world.run(Job::Control(ControlAction::PowerDown));
+    assert!(matches!(told, Err(BmcError::Garbled { .. })), "{told:?}");
+    world.conversation.retarget(Arc::new(target()));
+    assert_eq!((world.read(), world.bmc.opened), (ON, 1));
 }
 
 #[test]

@@ -100,16 +100,21 @@ const fn pack(upper: u8, lun: u8) -> u8 {
 
 impl Encode for Request<'_> {
     fn encode(&self, out: &mut Vec<u8>) {
-        frame(
-            out,
-            [BMC_ADDRESS, pack(self.netfn.0, self.lun)],
-            &[self.requester, pack(self.sequence, 0), self.command],
-            self.data,
-        );
+        self.encode_for(BMC_ADDRESS, out);
     }
 }
 
 impl<'a> Request<'a> {
+    /// Appends the request to the controller at this address.
+    pub(super) fn encode_for(&self, responder: u8, out: &mut Vec<u8>) {
+        frame(
+            out,
+            [responder, pack(self.netfn.0, self.lun)],
+            &[self.requester, pack(self.sequence, 0), self.command],
+            self.data,
+        );
+    }
+
     /// Reads a request as a BMC does.
     ///
     /// # Errors

@@ -10,6 +10,7 @@
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
 pub mod boot;
+pub mod bridge;
 pub mod code;
 pub mod command;
 pub mod console;

@@ -4,6 +4,7 @@
 //! Looked for in `$BATON_VENV/bin`, then in `.venv/bin` of the workspace, then in `PATH`.
 
 use super::Calls as _;
+use super::server::{Server, answer};
 use super::tls::Authority;
 use super::{BUDGET, PASSWORD, client, target, until};
 use baton_bmc::redfish::RedfishClient;
@@ -67,6 +68,12 @@ impl Emulator {
              SUSHY_EMULATOR_STATE_DIR = '{}'\n",
             state.display()
         );
+        // Only the driver for libvirt has these.
+        config.push_str(
+            "from sushy_tools.emulator.resources.systems.fakedriver import FakeDriver\n\
+             FakeDriver.get_bios = lambda self, system: {'ProcTurboMode': 'Enabled'}\n\
+             FakeDriver.set_bios = FakeDriver.reset_bios = FakeDriver.set_http_boot_uri = lambda *_: None\n",
+        );
         if options.two_systems {
             let systems = ["1", "2"].map(|name| json!({"uuid": format!("{SYSTEM}{name}"), "name": name, "power_state": "Off", "nics": []}));
             config.push_str(&format!(
@@ -75,8 +82,7 @@ impl Emulator {
             ));
             // Only the driver for libvirt keeps versions.
             config.push_str(
-                "from sushy_tools.emulator.resources.systems.fakedriver import FakeDriver\n\
-                 versions = {'BiosVersion': '1.0.0'}\n\
+                "versions = {'BiosVersion': '1.0.0'}\n\
                  FakeDriver.get_versions = lambda self, system: versions\n\
                  FakeDriver.set_versions = lambda self, system, new: versions.update(new)\n",
             );
@@ -203,13 +209,8 @@ async fn asks_the_emulator_what_its_machine_is_made_of_and_changes_its_bios() {
     else {
         panic!("no findings");
     };
-    let Some(name) = before
-        .bios
-        .and_then(|bios| bios.to_map().keys().next().cloned())
-    else {
-        // The fake driver of this version has no BIOS.
-        return;
-    };
+    let settings = before.bios.expect("settings").to_map();
+    let name = settings.keys().next().expect("a setting");
     let wish = Json::parse(&json!({ name: "changed" }).to_string()).expect("JSON");
     for command in [BmcCommand::ApplyBios(wish), BmcCommand::ResetBios] {
         assert_eq!(client.send(&target, command).await, Ok(()));
@@ -301,4 +302,38 @@ async fn the_emulator_understands_an_update_and_shows_its_task_and_drives() {
         matches!(&media, Ok(Answer::Media(drives)) if drives[0].to_map()["inserted"] == false),
         "{media:?}"
     );
+}
+
+#[tokio::test]
+async fn the_emulator_describes_its_bios_settings_and_fetches_an_image_for_http_boot() {
+    let emulator = Emulator::start(Options::default()).await;
+    let (client, target) = (client(), emulator.target(json!({})));
+    let told = client.call_once(&target, Call::ReadBiosRegistry).await;
+    let Ok(Answer::BiosRegistry(Some(registry))) = told else {
+        panic!("{told:?}")
+    };
+    assert_eq!(
+        registry.body.to_map()["ProcTurboMode"][1],
+        json!(["Enabled", "Disabled"])
+    );
+
+    let files = Server::plain(|_| answer(200, &[], "an image")).await;
+    let order = BootOrder {
+        device: BootDevice::UefiHttp,
+        persistent: false,
+        mode: BootMode::Uefi,
+    };
+    let boot = BmcCommand::SetHttpBoot(Box::new((
+        order,
+        format!("{}/boot.iso", files.origin).into(),
+    )));
+    for mode in [BootMode::Bios, BootMode::Uefi] {
+        client
+            .send(&target, BmcCommand::SetBootMode(mode))
+            .await
+            .unwrap();
+        let told = client.send(&target, boot.clone()).await;
+        assert_eq!(told.is_ok(), mode == BootMode::Uefi, "{told:?}");
+    }
+    assert_eq!(files.take_lines(), ["GET /boot.iso"]);
 }

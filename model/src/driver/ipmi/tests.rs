@@ -181,11 +181,39 @@ fn what_baton_cannot_do_is_said() {
             "{error}"
         );
     }
-    let error = read(json!({
-        "ipmi_bridging": "single", "ipmi_target_channel": 1, "ipmi_target_address": 2,
-    }))
-    .unwrap_err();
-    assert!(matches!(error, DriverInfoError::Unsupported(_)));
+}
+
+#[test]
+fn each_controller_behind_a_bmc_is_one_machine_however_it_is_written() {
+    use crate::{driver::BmcTarget, pool::MachineKey};
+    let machine = |kind: &str, channel: u8, address: Value| {
+        let target = read(json!({
+            "ipmi_bridging": kind, "ipmi_target_channel": channel, "ipmi_target_address": address,
+            "ipmi_transit_channel": 0, "ipmi_transit_address": "0x90",
+        }));
+        target.map(|target| MachineKey::of(NODE, &BmcTarget::Ipmi(target.into())))
+    };
+    let blade = machine("single", 0, json!(130)).unwrap();
+    for same in ["0x82", " 0X82", "130", "0202"] {
+        assert_eq!(machine("single", 0, json!(same)), Ok(blade));
+    }
+    for (kind, channel, address) in [
+        ("single", 0, 132),
+        ("single", 7, 130),
+        ("dual", 0, 130),
+        ("no", 0, 130),
+    ] {
+        assert_ne!(machine(kind, channel, json!(address)).unwrap(), blade);
+    }
+    assert_eq!(
+        machine("single", 0, json!("0x20")),
+        machine("no", 0, json!(0))
+    );
+    for wrong in ["", "0", "0x83", "0x182", "-2", "0x+2", "082", "82h"] {
+        let error = machine("single", 0, json!(wrong)).unwrap_err().to_string();
+        assert!(error.starts_with("ipmi_target_address"), "{error}");
+    }
+    assert!(machine("single", 16, json!(130)).is_err());
 }
 
 #[test]

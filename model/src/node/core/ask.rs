@@ -21,6 +21,8 @@ pub(super) struct OpenQuestion {
     current: bool,
     /// It is about how the machine boots.
     is_boot: bool,
+    /// It is about the registry of the BIOS settings.
+    is_registry: bool,
 }
 
 /// Whether a user may ask this, and the node's interfaces can answer.
@@ -46,6 +48,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         Call::ReadSensors(_) if PowerDriver::of(node).has_bmc() => Ok(()),
         Call::ReadPower
         | Call::Identify
+        | Call::ReadBiosRegistry
         | Call::ReadTask(_)
         | Call::ReadStorage
         | Call::ReadSensors(_)
@@ -100,7 +103,7 @@ impl NodeCore {
         }
     }
 
-    fn inquire(
+    pub(super) fn inquire(
         &mut self,
         asker: Option<Asker>,
         call: Call,
@@ -111,12 +114,14 @@ impl NodeCore {
             return;
         }
         let is_boot = call == Call::ReadBoot;
+        let is_registry = call == Call::ReadBiosRegistry;
         let ticket = self.contact.call(call, priority, out);
         self.inquiries.push(OpenQuestion {
             ticket,
             asker,
             current: true,
             is_boot,
+            is_registry,
         });
     }
 
@@ -145,6 +150,9 @@ impl NodeCore {
         };
         if asked.current && context.is_owner {
             self.note_login(&result);
+            if asked.is_registry {
+                self.on_registry(context, &result);
+            }
             if let Ok(told) = &result {
                 self.keep(told);
             }

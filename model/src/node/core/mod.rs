@@ -7,6 +7,7 @@
 
 mod agent;
 mod ask;
+mod bios_registry;
 mod check;
 mod connect;
 mod health;
@@ -41,6 +42,7 @@ use crate::machine::{Answer, BmcCommand, BootState, Findings, Health};
 use crate::pool::Priority;
 use crate::port::node::{NodeError, NodeLive};
 use ask::OpenQuestion;
+use bios_registry::RegistryRead;
 use health::Sensing;
 use login::Login;
 use requests::Waiting;
@@ -161,6 +163,8 @@ pub struct NodeCore {
     inquiries: Vec<OpenQuestion>,
     /// What the BMC told of its machine's firmware and is not recorded yet.
     found: Option<Box<Findings>>,
+    /// How far it is with the registry of the BIOS settings.
+    registry: Option<RegistryRead>,
     /// How the machine boots, as it was read and is not recorded yet.
     boots: Option<BootState>,
     /// The health that came with the last read of the power state.
@@ -217,6 +221,7 @@ impl NodeCore {
             maker,
             inquiries: Vec::new(),
             found: None,
+            registry: None,
             boots: None,
             health: None,
             sensing: None,
@@ -453,6 +458,7 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         changes.extend(self.login_news());
+        self.note_bios_settings(&changes);
         let mut moves = Vec::new();
         for change in &changes {
             if let NodeChange::Provision { verb, .. } = change {
@@ -654,6 +660,7 @@ impl NodeCore {
             || self.end_of_patience(context, out)
             || self.record_login(out)
             || self.record_learnt(out)
+            || self.follow_registry(context, out)
         {
             return;
         }

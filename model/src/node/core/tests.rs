@@ -6,6 +6,7 @@ mod boot;
 mod connect;
 mod credentials;
 mod deployment;
+mod drivers;
 mod fencing;
 mod flash_guard;
 mod handover;
@@ -97,6 +98,7 @@ struct World {
     away: (Mono, ReadError),
     /// What the BMC says about firmware, and from when on it says something else.
     findings: Findings,
+    registry: Answer,
     findings_later: Option<(Mono, Findings)>,
     /// What the BMC says the machine is made of.
     inventory: Inventory,
@@ -155,6 +157,7 @@ impl World {
             ..Knobs::default()
         };
         let context = Context {
+            level: crate::level::FIRST,
             now: Mono(0),
             wall: WallMs(0),
             lease_until: Mono(u64::MAX),
@@ -164,7 +167,6 @@ impl World {
             relative_flashes: false,
             parent: None,
             usual_boot: None,
-            level: crate::level::FIRST,
             written: &[],
             knobs: &knobs,
             host: "one",
@@ -203,6 +205,7 @@ impl World {
             silence: None,
             away: (Mono(0), ReadError::NoRoom("".into())),
             findings: Findings::default(),
+            registry: Answer::BiosRegistry(None),
             findings_later: None,
             inventory: Inventory::default(),
             boots: Ok(BootState::default()),
@@ -247,6 +250,7 @@ impl World {
 
     fn context(&self) -> Context<'static> {
         Context {
+            level: self.state.level(),
             now: self.now,
             wall: WallMs(self.now.0),
             lease_until: self.lease_until,
@@ -259,7 +263,6 @@ impl World {
             ),
             parent: crate::node::relatives::Parent::of(&self.state, self.record()),
             usual_boot: self.usual_boot,
-            level: self.state.level(),
             written: Vec::leak(self.written()),
             knobs: Box::leak(Box::new(self.knobs.clone())),
             host: "one",
@@ -394,6 +397,7 @@ impl World {
         match call {
             Call::ReadBoot => self.boots.clone().map(Answer::Boot),
             Call::ReadFirmware => Ok(Answer::Firmware(self.findings.clone())),
+            Call::ReadBiosRegistry => Ok(self.registry.clone()),
             Call::ReadInventory => Ok(Answer::Inventory(Box::new(self.inventory.clone()))),
             Call::Agent(call) => self.agent.answer(self.now, call),
             other => panic!("nobody asks {other:?} here"),

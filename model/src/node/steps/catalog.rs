@@ -3,7 +3,7 @@
 //!
 //! Everything else needs the deploy agent or a vendor's interface, whose seat is here.
 
-use super::{BiosChange, Flow, Kind};
+use super::{BiosChange, Flow, Kind, speed_select};
 use crate::command::NodeChange;
 use crate::hardware;
 use crate::ids::NodeId;
@@ -128,6 +128,11 @@ pub(super) const ALL: &[Known] = &[
     },
     bios(APPLY, BiosChange::Apply),
     bios("factory_reset", BiosChange::Reset),
+    Known {
+        of: "ipmitool",
+        kind: Kind::SpeedSelect,
+        ..fake("management", speed_select::STEP, &[Flow::Deploy], 0)
+    },
     // Nova switches the machine off as soon as a deployment fails, and the BMC may still be writing then.
     job("firmware", "update", NOT_DEPLOY, JobStep::Firmware),
     job(
@@ -291,6 +296,9 @@ pub(super) fn wrong_arguments(step: &Value) -> Option<&'static str> {
     if step.get(jobs::KEY).is_some() {
         return Some("has the key bmc_jobs, which only baton writes.");
     }
+    if word(step, "step") == speed_select::STEP {
+        return speed_select::commands(step).err();
+    }
     let applies = word(step, "interface") == "bios" && word(step, "step") == APPLY;
     applies.then(|| bios::wanted(step).err()).flatten()
 }
@@ -320,6 +328,7 @@ pub(crate) fn fake_failure(node: &NodeRecord, step: &Value) -> Option<String> {
             | Kind::Agent
             | Kind::FinishDisk
             | Kind::EndRamdisk
+            | Kind::SpeedSelect
             | Kind::Instant
             | Kind::Asynchronous
             | Kind::Jobs(_)

@@ -11,6 +11,7 @@ mod list;
 mod progress;
 mod request;
 mod runbook;
+pub(super) mod speed_select;
 
 #[cfg(test)]
 mod tests;
@@ -75,6 +76,8 @@ pub enum Kind {
     Wait(u32),
     /// Changes BIOS settings, which takes a restart.
     Bios(BiosChange),
+    /// Chooses a performance profile of the processors, for their next start.
+    SpeedSelect,
     /// Has the BMC carry out jobs.
     Jobs(JobStep),
     /// Clears the event log of the BMC.
@@ -107,6 +110,7 @@ impl Kind {
             | Self::ClearLog
             | Self::Hold
             | Self::Wait(_)
+            | Self::SpeedSelect
             // Settings that are there already are not told again, and a reset changes nothing the second time.
             | Self::Bios(_)
             // The record says how far each job is.

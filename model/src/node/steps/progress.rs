@@ -226,6 +226,7 @@ pub fn after_takeover(node: &NodeRecord, flow: Flow) -> Resume {
             | Kind::Agent
             | Kind::FinishDisk
             | Kind::EndRamdisk
+            | Kind::SpeedSelect
             | Kind::Bios(_)
             | Kind::Jobs(_)
             | Kind::ClearLog

@@ -149,8 +149,7 @@ pub(super) fn connect(view: NodeView<'_>, network: Network) -> Option<Step> {
 fn boot_steps(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Step>, String> {
     let node = view.node;
     if is_unmanaged(view) {
-        let order = boot_from(node, BootDevice::Pxe, false).map(Step::Send);
-        return Ok(restart(view, Vec::new(), None, order));
+        return Ok(restart(view, Vec::new(), None, BootDevice::Pxe, false));
     }
     let way = BootWay::of(node).ok_or_else(|| {
         let boot = &node.interfaces.boot;
@@ -162,8 +161,8 @@ fn boot_steps(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Step>, String
     let files = view.context.knobs.files_url.as_deref();
     let medium = match (way, files) {
         (BootWay::Network, Some(_)) => None,
-        (BootWay::Media, _) if let Some(url) = own_medium(node) => Some(url),
-        (BootWay::Media, Some(url)) => Some(format!(
+        (BootWay::Media | BootWay::Http, _) if let Some(url) = own_medium(node) => Some(url),
+        (BootWay::Media | BootWay::Http, Some(url)) => Some(format!(
             "{url}/{}/{}/boot.iso",
             node.id,
             ramdisk.files_token()
@@ -175,10 +174,21 @@ fn boot_steps(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Step>, String
             );
         }
     };
-    let order = boot_from(node, way.device(), false).map(Step::Send);
+    check_level(view)?;
     let network = connect(view, Network::Ramdisk);
     let settings = network.into_iter().chain(firmware(node, false)).collect();
-    Ok(restart(view, settings, medium, order))
+    Ok(restart(view, settings, medium, way.device(), false))
+}
+
+/// The command for HTTP boot cannot be recorded while a conductor does not know it.
+pub(super) fn check_level(view: NodeView<'_>) -> Result<(), String> {
+    if BootWay::of(view.node) == Some(BootWay::Http) && view.context.level < 2 {
+        return Err(
+            "the boot interface redfish-https can be used once all conductors are upgraded"
+                .to_owned(),
+        );
+    }
+    Ok(())
 }
 
 /// Brings the firmware into the boot mode that somebody has asked for, and switches secure boot if the instance wants it: on for the
@@ -192,17 +202,26 @@ pub(super) fn firmware(node: &NodeRecord, is_instance: bool) -> Vec<Step> {
     mode.into_iter().chain(secure).map(Step::Send).collect()
 }
 
-/// Restarts the machine, with other settings, another medium in its drive and another boot order.
+/// Restarts the machine, with other settings, another medium and another boot device.
 fn restart(
     view: NodeView<'_>,
     settings: Vec<Step>,
     medium: Option<String>,
-    order: Option<Step>,
+    device: BootDevice,
+    persistent: bool,
 ) -> Vec<Step> {
     let mut all = switch(view, PowerAction::Off, PowerState::Off);
     all.extend(settings);
-    all.extend(medium.map(|url| Step::Send(BmcCommand::InsertMedia(url.into()))));
-    all.extend(order);
+    match medium {
+        Some(url) if device == BootDevice::UefiHttp => {
+            let wish = (order(view.node, device, persistent), url.into());
+            all.push(Step::Send(BmcCommand::SetHttpBoot(Box::new(wish))));
+        }
+        medium => {
+            all.extend(medium.map(|url| Step::Send(BmcCommand::InsertMedia(url.into()))));
+            all.extend(boot_from(view.node, device, persistent).map(Step::Send));
+        }
+    }
     all.extend(start(view));
     all
 }
@@ -216,12 +235,12 @@ pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Step>> {
         let info = node.instance_info.to_map();
         let url = info.get("boot_iso").and_then(Value::as_str);
         let url = url.filter(|_| &*node.interfaces.deploy == "ramdisk")?;
-        (BootDevice::Cdrom, Some(url.to_owned()))
+        let way = BootWay::of(node).filter(|way| *way == BootWay::Http);
+        (way.unwrap_or(BootWay::Media).device(), Some(url.to_owned()))
     };
-    let order = boot_from(node, device, true).map(Step::Send);
     let network = connect(view, Network::Instance);
     let settings = network.into_iter().chain(firmware(node, true)).collect();
-    Some(restart(view, settings, medium, order))
+    Some(restart(view, settings, medium, device, true))
 }
 
 /// Switches the machine, and waits until it has done so.
@@ -234,13 +253,15 @@ pub(super) fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState)
 /// `noop_mgmt.py`).
 fn boot_from(node: &NodeRecord, device: BootDevice, persistent: bool) -> Option<BmcCommand> {
     let is_set = &*node.interfaces.management == "noop" && device != BootDevice::Cdrom;
-    (!is_set).then(|| {
-        BmcCommand::SetBootDevice(BootOrder {
-            device,
-            persistent,
-            mode: boot::wanted_mode(node),
-        })
-    })
+    (!is_set).then(|| BmcCommand::SetBootDevice(order(node, device, persistent)))
+}
+
+fn order(node: &NodeRecord, device: BootDevice, persistent: bool) -> BootOrder {
+    BootOrder {
+        device,
+        persistent: boot::forced_persistence(node).unwrap_or(persistent),
+        mode: boot::wanted_mode(node),
+    }
 }
 
 /// Switches the machine off, takes the ramdisk away, and connects the machine for what comes next.

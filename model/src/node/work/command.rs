@@ -55,6 +55,7 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
         }
         // Power requests and steps send these, and nothing else does.
         BmcCommand::Power(_)
+        | BmcCommand::SetHttpBoot(_)
         | BmcCommand::ApplyBios(_)
         | BmcCommand::ResetBios
         | BmcCommand::ClearLog

@@ -309,6 +309,7 @@ mod tests {
         let view = NodeView {
             node: &node,
             context: Context {
+                level: crate::level::LEVEL,
                 now: Mono(0),
                 wall: WallMs(0),
                 lease_until: Mono(1),
@@ -318,7 +319,6 @@ mod tests {
                 relative_flashes: false,
                 parent: None,
                 usual_boot: None,
-                level: crate::level::LEVEL,
                 written: &[],
                 knobs: &knobs,
                 host: "one",

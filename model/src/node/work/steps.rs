@@ -365,9 +365,9 @@ impl WorkKind for Steps {
                 return self.with_agent(view, kind, &step);
             }
             Some(StepKind::EndRamdisk) => Ok(Self::end_ramdisk(view, self.flow)),
-            Some(StepKind::LiveMedium) => {
+            Some(StepKind::LiveMedium) => agent::check_level(view).and_then(|()| {
                 agent::boot_live(view).ok_or_else(|| "the instance has no boot_iso".to_owned())
-            }
+            }),
             Some(StepKind::Asynchronous) => return Next::Done(vec![by(Verb::Wait)]),
             Some(StepKind::Instant) => Ok(vec![plan::fake_call(node, view.context.knobs)]),
             Some(StepKind::Wait(seconds)) => {
@@ -386,6 +386,9 @@ impl WorkKind for Steps {
             }
             Some(StepKind::Bios(change)) => Self::bios(view, change, &step),
             Some(StepKind::ClearLog) => Ok(vec![Step::Send(BmcCommand::ClearLog)]),
+            Some(StepKind::SpeedSelect) => steps::speed_select::commands(&step)
+                .map(|all| all.into_iter().map(Step::Send).collect())
+                .map_err(Into::into),
             Some(StepKind::Jobs(_)) => {
                 let next = Run::of(view, self.flow).and_then(Run::begin);
                 return next.unwrap_or_else(|| self.next(view, Vec::new()));
@@ -491,6 +494,7 @@ impl WorkKind for Steps {
                 StepKind::Ramdisk
                 | StepKind::FinishDisk
                 | StepKind::Children(_)
+                | StepKind::SpeedSelect
                 | StepKind::Jobs(_)
                 | StepKind::ClearLog
                 | StepKind::Hold

@@ -56,7 +56,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("amqprs", &["baton-compute"]),
     ("russh", &["baton-bmc", "baton-bmc-sim"]),
     ("axum", &["baton-api", "baton-bmc-sim"]),
-    ("flate2", &["baton-deploy"]),
+    ("flate2", &["baton-deploy", "baton-bmc"]),
 ];
 
 /// What `model` must not even be able to reach: it decides, it does not act.

@@ -177,6 +177,7 @@ impl Rig {
 
 fn context(now: Mono, knobs: &Knobs) -> Context<'_> {
     Context {
+        level: baton_model::level::LEVEL,
         now,
         wall: WallMs(0),
         lease_until: Mono(u64::MAX),
@@ -186,7 +187,6 @@ fn context(now: Mono, knobs: &Knobs) -> Context<'_> {
         relative_flashes: false,
         parent: None,
         usual_boot: None,
-        level: baton_model::level::LEVEL,
         written: &[],
         knobs,
         host: "one",

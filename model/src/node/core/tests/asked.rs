@@ -7,7 +7,7 @@ use crate::node::ramdisk::Ramdisk;
 use serde_json::json;
 
 /// Deploys, and lets the agent write the image.
-fn deploy(world: &mut World) {
+pub(super) fn deploy(world: &mut World) {
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
         Ok(NodeAnswer::Accepted)

@@ -1,0 +1,36 @@
+//! The attribute registry of the simulated BIOS.
+
+use super::ROOT;
+use super::message::{Answer, Request};
+use super::resource::{collection, only_get};
+use serde_json::json;
+
+/// What the Bios resource calls it.
+pub(super) const NAME: &str = "BiosAttributeRegistry.v1_0_0";
+
+/// `Registries` and what is below it.
+pub(super) fn answer(request: &Request<'_>, below: (Option<&str>, Option<&str>)) -> Answer {
+    let path = format!("{}{ROOT}/Registries/{NAME}", request.prefix);
+    let words = |all: [&str; 2]| all.map(|word| json!({ "ValueName": word }));
+    let body = match below {
+        (None, None) => collection(request.prefix, "MessageRegistryFile", "Registries", NAME),
+        (Some(NAME), None) => json!({
+            "@odata.id": path, "@odata.type": "#MessageRegistryFile.v1_1_0.MessageRegistryFile",
+            "Id": NAME, "Name": "BIOS Attribute Registry File", "Registry": "BiosAttributeRegistry.1.0",
+            "Languages": ["en"], "Location": [{"Language": "en", "Uri": format!("{path}/en")}],
+        }),
+        (Some(NAME), Some("en")) => json!({
+            "@odata.type": "#AttributeRegistry.v1_3_0.AttributeRegistry",
+            "Id": NAME, "Name": "BIOS Attribute Registry", "Language": "en", "OwningEntity": "baton", "RegistryVersion": "1.0.0",
+            "RegistryEntries": {"Attributes": [
+                {"AttributeName": "AssetTag", "Type": "String", "MinLength": 0, "MaxLength": 63, "IsSystemUniqueProperty": true},
+                {"AttributeName": "BootMode", "Type": "Enumeration", "Value": words(["Bios", "Uefi"])},
+                {"AttributeName": "BootRetry", "Type": "Enumeration", "Value": words(["Enabled", "Disabled"])},
+                {"AttributeName": "NumaNodesPerSocket", "Type": "Integer", "LowerBound": 0, "UpperBound": 4},
+                {"AttributeName": "ProcVirtualization", "Type": "Boolean", "ReadOnly": false, "ResetRequired": true},
+            ]},
+        }),
+        _nowhere => return Answer::not_found(request.path),
+    };
+    only_get(request, || body)
+}

@@ -1,0 +1,51 @@
+//! Machines behind a BMC: which commands go to their controller, and what it means when that fails.
+//!
+//! A missing controller is never reported as a silent BMC: the sync pool would stop calling the other machines behind it.
+
+use super::Job;
+use super::refusal::Refusal;
+use crate::ipmi::wire::code::CompletionCode;
+use crate::ipmi::wire::command::Command;
+use crate::ipmi::wire::raw::RawCommand;
+use baton_model::driver::ipmi::{Bridge, IpmiTarget};
+use baton_model::machine::BmcError;
+
+/// The way of a command. Only those about the session are for the BMC itself.
+pub(super) const fn of(target: &IpmiTarget, command: &Command) -> Option<Bridge> {
+    match command {
+        Command::SetPrivilege(_) | Command::GetPrivilege | Command::CloseSession(_) => None,
+        _ => target.bridge,
+    }
+}
+
+/// The packets of a serial console name no controller, so keys would reach another machine.
+pub(super) fn check(target: &IpmiTarget, job: Job) -> Result<(), BmcError> {
+    let is_console = matches!(
+        job,
+        Job::Raw(
+            RawCommand::ACTIVATE_CONSOLE | RawCommand::DEACTIVATE_CONSOLE,
+            _
+        )
+    );
+    if is_console && target.bridge.is_some() {
+        return Err(Refusal::new(target, job).unsupported("serial over LAN cannot be bridged"));
+    }
+    Ok(())
+}
+
+/// The command may have been carried out.
+pub(super) fn unanswered(refusal: Refusal<'_>) -> BmcError {
+    refusal.garbled("the request was passed on, and the controller did not answer")
+}
+
+/// The completion code of a Send Message that has failed (§22.7).
+pub(super) fn failure(refusal: Refusal<'_>, code: CompletionCode) -> BmcError {
+    const KEYS: &str = "check the channels and addresses of ipmi_bridging";
+    match code {
+        CompletionCode::TIMEOUT => unanswered(refusal),
+        CompletionCode(0x81 | 0x82) => refusal.garbled("collision or error on the bus"),
+        CompletionCode(0x83) => refusal.declined(format!("no controller has this address; {KEYS}")),
+        _ if code.is_busy() || code == CompletionCode::INSUFFICIENT_PRIVILEGE => refusal.code(code),
+        _ => refusal.declined(format!("the request was not passed on ({code}); {KEYS}")),
+    }
+}

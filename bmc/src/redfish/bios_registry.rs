@@ -1,0 +1,193 @@
+//! The attribute registry of a BIOS: what each setting can be. Sources: DSP2046 AttributeRegistry and MessageRegistryFile.
+//!
+//! Most of a registry is help texts, menus and settings of other models. They are skipped while it is parsed.
+
+use super::answer;
+use super::conversation::Conversation;
+use baton_model::json::Json;
+use baton_model::machine::{Answer, BiosRegistry, BmcError};
+use baton_model::object::BODY_BYTES_MAX;
+use flate2::read::GzDecoder;
+use hyper::{Method, Uri};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use sha2::{Digest as _, Sha256};
+use std::io::Read as _;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+use uuid::Uuid;
+
+/// Largest registry, packed or unpacked: ten times that of an HPE DL325.
+const BYTES_MAX: usize = 8 << 20;
+/// Most objects and lists in it. Parsed, each takes some hundred bytes, however short it is in the file.
+const NESTED_MAX: usize = 200_000;
+/// Registries that a conductor loads at the same time, so that a new fleet takes at most 256 MiB for them.
+pub(super) const AT_ONCE_MAX: usize = 32;
+/// The BMC gets no other call meanwhile, and a power command waits 30 s at most.
+const TIME_MAX: Duration = Duration::from_secs(20);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Registry {
+    registry_entries: Entries,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Entries {
+    attributes: Vec<Attribute>,
+}
+
+/// Any value is accepted, so that one odd field does not spoil the registry.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Attribute {
+    attribute_name: Value,
+    r#type: Value,
+    value: Value,
+    lower_bound: Value,
+    max_length: Value,
+    min_length: Value,
+    read_only: Value,
+    reset_required: Value,
+    is_system_unique_property: Value,
+    upper_bound: Value,
+}
+
+impl Attribute {
+    /// The values of [`BiosRegistry::FIELDS`], in the types that clients expect.
+    fn row(&self) -> Value {
+        let allowed = self.value.as_array().map(|all| {
+            let names = all.iter().filter_map(|one| {
+                one["ValueName"]
+                    .as_str()
+                    .or(one["ValueDisplayName"].as_str())
+            });
+            names.collect::<Vec<_>>()
+        });
+        json!([
+            self.r#type.as_str(),
+            allowed,
+            self.lower_bound.as_i64(),
+            self.max_length.as_i64(),
+            self.min_length.as_i64(),
+            self.read_only.as_bool(),
+            self.reset_required.as_bool(),
+            self.is_system_unique_property.as_bool(),
+            self.upper_bound.as_i64(),
+        ])
+    }
+}
+
+/// What a registry says of these settings, as far as it fits into one object.
+fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
+    let mut unpacked = Vec::new();
+    // iLO sends gzip (RFC 1952), whatever the request accepts.
+    let file = if file.starts_with(&[0x1F, 0x8B]) {
+        let mut reader = GzDecoder::new(file).take(BYTES_MAX as u64 + 1);
+        reader
+            .read_to_end(&mut unpacked)
+            .map_err(|error| error.to_string())?;
+        unpacked.as_slice()
+    } else {
+        file
+    };
+    if file.len() > BYTES_MAX {
+        return Err(format!("it is larger than {BYTES_MAX} bytes"));
+    }
+    if file.iter().filter(|byte| b"{[".contains(byte)).count() > NESTED_MAX {
+        return Err(format!("it has more than {NESTED_MAX} objects and lists"));
+    }
+    let registry: Registry = serde_json::from_str(&String::from_utf8_lossy(file))
+        // The parser's own text may quote megabytes.
+        .map_err(|error| {
+            format!(
+                "it is no attribute registry (line {}, column {})",
+                error.line(),
+                error.column()
+            )
+        })?;
+    let (mut rows, mut room) = (Map::new(), BODY_BYTES_MAX);
+    for attribute in &registry.registry_entries.attributes {
+        let name = attribute.attribute_name.as_str();
+        let Some(name) = name.filter(|name| settings.get(name).is_some()) else {
+            continue;
+        };
+        let row = attribute.row();
+        if let Some(left) = room.checked_sub(json!({ name: row }).to_string().len()) {
+            room = left;
+            rows.insert(name.to_owned(), row);
+        }
+    }
+    if rows.is_empty() {
+        return Err("it describes none of the settings".to_owned());
+    }
+    let body = Json::from_map(&rows);
+    let hash = Sha256::digest(body.as_str());
+    let id = Uuid::from_bytes(std::array::from_fn(|at| hash[at]));
+    Ok(BiosRegistry { id, body })
+}
+
+/// The file that is named like the registry. Dell lists it with another version, and sushy-tools without the model.
+fn file_of(name: &str, files: Vec<Uri>) -> Option<Uri> {
+    let likeness = |file: &Uri| {
+        let id = file.path().trim_end_matches('/').rsplit('/').next()?;
+        let stem = id
+            .split(['.', '_'])
+            .next()
+            .filter(|stem| !stem.is_empty())?;
+        name.starts_with(stem).then_some((id == name, stem.len()))
+    };
+    let alike = files.into_iter().filter(|file| likeness(file).is_some());
+    alike.max_by_key(|file| likeness(file))
+}
+
+/// Where the BMC itself has the file, in English if possible.
+fn location_of(file: &Value) -> Option<Uri> {
+    let places = file["Location"].as_array()?;
+    let is_english = |place: &&Value| {
+        place["Language"]
+            .as_str()
+            .is_some_and(|tag| tag.starts_with("en"))
+    };
+    let mut places = places.iter().filter(is_english).chain(places);
+    places.find_map(|place| answer::link(place["Uri"].as_str()?))
+}
+
+impl Conversation<'_> {
+    /// A BMC that fails at its registry is no failing BMC, so this is only logged.
+    pub(super) async fn read_bios_registry(&mut self) -> Result<Answer, BmcError> {
+        let (_, bios) = self.bios().await?;
+        let shared = self.shared;
+        let Ok(_permit) = shared.registry_permits.try_acquire() else {
+            return Ok(Answer::Running("other registries are being read".into()));
+        };
+        let limit = TIME_MAX.min(self.turn.deadline.saturating_duration_since(Instant::now()) / 2);
+        let told = timeout(limit, self.registry_of(&bios)).await;
+        let told = told.unwrap_or_else(|_| Err(self.turn.silent(limit)));
+        Ok(Answer::BiosRegistry(told.unwrap_or_else(|error| {
+            tracing::info!(%error, "could not read the types and limits of BIOS settings");
+            None
+        })))
+    }
+
+    async fn registry_of(&mut self, bios: &Value) -> Result<Option<BiosRegistry>, BmcError> {
+        let Some(name) = bios["AttributeRegistry"].as_str() else {
+            return Ok(None);
+        };
+        let root = self.required(&self.root_path()?).await?;
+        let files = self.linked(&root, "/Registries").await?.unwrap_or_default();
+        let file = file_of(name, answer::members(&files));
+        let file =
+            file.ok_or_else(|| self.unsupported("it does not list the registry of its BIOS"))?;
+        let path = location_of(&self.required(&file).await?);
+        let path = path.ok_or_else(|| self.unsupported("it has no copy of the registry"))?;
+        self.body_max = BYTES_MAX;
+        let answer = self.request(&Method::GET, &path, None).await?;
+        if !answer.status.is_success() {
+            return Err(self.unexpected(&answer));
+        }
+        let described = describe(&answer.body, &bios["Attributes"]);
+        described.map(Some).map_err(|why| self.garbled(&why))
+    }
+}

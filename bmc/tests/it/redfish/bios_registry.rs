@@ -1,0 +1,75 @@
+//! Attribute registries that are large, packed or broken.
+
+use super::fake::{FakeBmc, json_answer};
+use super::server::{Reply, Seen, Server};
+use super::{Calls as _, client, target};
+use baton_model::machine::{Answer, BiosRegistry, Call};
+use flate2::{Compression, write::GzEncoder};
+use serde_json::json;
+use std::io::Write as _;
+
+/// What is made of this file, at a BMC that also has another version and another language of it.
+async fn read(status: u16, file: Vec<u8>) -> Option<BiosRegistry> {
+    let link = |path: &str| json!({ "@odata.id": path });
+    let bmc = FakeBmc::new();
+    bmc.state().root = json!({"Registries": link("/files")});
+    let server = Server::plain(move |seen: &Seen| {
+        json_answer(&match seen.path.as_str() {
+            "/redfish/v1/Systems/1" => json!({"PowerState": "On", "Bios": link("/bios")}),
+            "/bios" => json!({"AttributeRegistry": "A43.v2", "Attributes": {"Cores": 8}}),
+            "/files" => json!({"Members": [link("/files/A43.v2/"), link("/files/A43.v1/")]}),
+            "/files/A43.v2/" => json!({"Location": [{"Language": "ja", "Uri": "/ja"}, {"Language": "en-US", "Uri": "/en"}]}),
+            "/en" => {
+                let head = format!("HTTP/1.1 {status} So\r\nContent-Length: {}\r\n\r\n", file.len());
+                return Reply::Bytes([head.as_bytes(), &file].concat());
+            }
+            _ => return bmc.answer(seen),
+        })
+    })
+    .await;
+    match client()
+        .call_once(&target(&server.origin, json!({})), Call::ReadBiosRegistry)
+        .await
+    {
+        Ok(Answer::BiosRegistry(found)) => found,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn file(help_bytes: usize) -> Vec<u8> {
+    let registry = json!({"RegistryEntries": {"Attributes": [
+        {"AttributeName": "Cores", "Type": "Integer", "LowerBound": 1, "UpperBound": 64, "ReadOnly": "odd", "HelpText": "@"},
+        {"AttributeName": "OfAnotherModel", "Type": "String"},
+    ]}});
+    registry
+        .to_string()
+        .replace('@', &"x".repeat(help_bytes))
+        .into()
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut packer = GzEncoder::new(Vec::new(), Compression::fast());
+    packer.write_all(bytes).expect("in memory");
+    packer.finish().expect("in memory")
+}
+
+#[tokio::test]
+async fn registries_that_say_the_same_are_the_same() {
+    let large = read(200, file(2 << 20)).await.unwrap();
+    assert_eq!(
+        large.body.as_str(),
+        r#"{"Cores":["Integer",null,1,null,null,null,null,null,64]}"#
+    );
+    assert_eq!(read(200, gzip(&file(9))).await, Some(large));
+}
+
+#[tokio::test]
+async fn a_broken_registry_is_no_error() {
+    for status in [401, 403, 404] {
+        assert_eq!(read(status, file(9)).await, None);
+    }
+    let (huge, cut) = (file(9 << 20), gzip(&file(9))[..40].to_vec());
+    for broken in [gzip(&huge), huge, cut, b"<html>".to_vec(), b"{}".to_vec()] {
+        assert_eq!(read(200, broken).await, None);
+    }
+}

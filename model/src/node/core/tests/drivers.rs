@@ -1,0 +1,141 @@
+//! What interfaces and keys of `driver_info` change about the work.
+
+use super::asked::deploy;
+use super::deployment::object;
+use super::*;
+use crate::machine::BiosRegistry;
+use crate::node::ramdisk::is_medium_url;
+use serde_json::{Value, json};
+
+fn with_info(more: Value) -> World {
+    World::deployable(|node| {
+        let mut info = node.driver_info.to_map();
+        info.extend(object(more).to_map());
+        node.driver_info = info.into();
+        node.interfaces.rescue = "agent".into();
+    })
+}
+
+#[test]
+fn the_operator_decides_which_boot_devices_last() {
+    for (word, expected) in [
+        ("Always", [true, true]),
+        ("True", [true, true]),
+        ("Never", [false, false]),
+        ("Default", [false, true]),
+        ("False", [false, true]),
+    ] {
+        let mut world = with_info(json!({"force_persistent_boot_device": word}));
+        deploy(&mut world);
+        let lasts = world.acted.iter().filter_map(|command| match command {
+            BmcCommand::SetBootDevice(order) => Some(order.persistent),
+            _ => None,
+        });
+        assert_eq!(lasts.collect::<Vec<_>>(), expected, "{word}");
+    }
+}
+
+#[test]
+fn a_rescue_prefers_its_own_files() {
+    for (key, expected) in [
+        ("rescue_iso", "/rescue"),
+        ("rescue_ramdisk", "/boot.iso"),
+        ("other", "/deploy"),
+    ] {
+        let mut world = with_info(json!({"deploy_iso": "http://h/deploy", key: "http://h/rescue"}));
+        deploy(&mut world);
+        assert!(
+            world
+                .acted
+                .contains(&BmcCommand::InsertMedia("http://h/deploy".into()))
+        );
+        world.acted.clear();
+        world.verb(Verb::Rescue, json!({})).unwrap();
+        world.advance(Duration::from_secs(5));
+        let is_it = |command: &BmcCommand| matches!(command, BmcCommand::InsertMedia(url) if url.ends_with(expected));
+        assert!(world.acted.iter().any(is_it), "{:?}", world.acted);
+    }
+    let mut world = with_info(json!({"rescue_iso": "rescue.iso"}));
+    deploy(&mut world);
+    assert!(
+        world
+            .refused(Verb::Rescue, json!({}))
+            .text
+            .contains("rescue_iso")
+    );
+}
+
+#[test]
+fn http_boot_needs_uefi_and_upgraded_conductors() {
+    let machine = |mode: &str| {
+        World::deployable(|node| {
+            node.interfaces.boot = "redfish-https".into();
+            node.boot_mode = Some(mode.into());
+        })
+    };
+    assert!(
+        machine("bios")
+            .refused(Verb::Deploy, json!({}))
+            .text
+            .contains("UEFI")
+    );
+    let mut world = machine("uefi");
+    world.verb(Verb::Deploy, json!({})).unwrap();
+    world.advance(Duration::from_secs(5));
+    assert!(world.last_error().contains("upgraded"));
+    let mut world = machine("uefi");
+    world.state.raise_level(2);
+    deploy(&mut world);
+    assert!(matches!(&world.acted[1], BmcCommand::SetHttpBoot(wish) if is_medium_url(&wish.1)));
+    assert!(!world.operations().concat().contains("media"));
+}
+
+#[test]
+fn the_registry_waits_for_upgraded_conductors_and_for_room() {
+    let mut world = World::deployable(|node| node.interfaces.bios = "redfish".into());
+    let (id, body) = (NODE.0, object(json!({"A": ["String"]})));
+    let found = Answer::BiosRegistry(Some(BiosRegistry { id, body }));
+    world.findings.bios = Some(object(json!({"A": {"value": "a"}})));
+    world.request(1, NodeRequest::Ask(Call::ReadFirmware));
+    for (level, answer, expected) in [
+        (1, found.clone(), None),
+        (2, Answer::Running("".into()), None),
+        (2, found, Some(id)),
+    ] {
+        world.state.raise_level(level);
+        world.registry = answer;
+        world.advance(Duration::from_secs(200));
+        assert_eq!(world.record().bios_registry, expected);
+    }
+}
+
+#[test]
+fn speed_select_is_set_for_each_socket() {
+    let mut world = World::new(|node| {
+        node.provision_state = ProvisionState::Available;
+        node.interfaces.management = "ipmitool".into();
+        node.interfaces.deploy = "fake".into();
+    });
+    let steps = |profile: &str, sockets: u32| {
+        json!({"deploy_steps": [{
+            "interface": "management", "step": "configure_intel_speedselect", "priority": 200,
+            "args": {"intel_speedselect_config": profile, "socket_count": sockets},
+        }]})
+    };
+    for wrong in [steps("0x03", 1), steps("0x02", 0), steps("0x02", 9)] {
+        assert!(world.refused(Verb::Deploy, wrong).text.contains("args."));
+    }
+    world.verb(Verb::Deploy, steps("0x02", 2)).unwrap();
+    world.advance(Duration::from_secs(20));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Active,
+        "{}",
+        world.last_error()
+    );
+    let sent = ["0x2c 0x41 0x04 0x00 0 0x02", "0x2c 0x41 0x04 0x00 1 0x02"];
+    assert_eq!(
+        world.acted,
+        sent.map(|bytes| BmcCommand::SendRaw(bytes.into()))
+    );
+}
