@@ -3,8 +3,10 @@
 //! `driver_info`, `properties`, `extra` and their like are stored as they came, compact and canonical (keys sorted),
 //! which costs a tenth of a parsed tree in memory and survives bincode, which cannot carry `serde_json::Value`.
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _, ser::Error as _};
-use serde_json::{Map, Value, value::RawValue};
+use crate::level::Since;
+use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
 use std::fmt;
 
 /// The text of an empty object, shared by all the many empty fields.
@@ -75,8 +77,13 @@ impl fmt::Debug for Json {
 impl Serialize for Json {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            let raw: &RawValue = serde_json::from_str(self.as_str()).map_err(S::Error::custom)?;
-            raw.serialize(serializer)
+            self.to_map().serialize(serializer)
+        } else if self
+            .as_str()
+            .contains(r#"{"$serde_json::private::RawValue":"#)
+        {
+            // The first version cannot read this key.
+            Since::<2>::variant(&self.as_str(), serializer)
         } else {
             self.as_str().serialize(serializer)
         }
@@ -90,6 +97,42 @@ impl<'de> Deserialize<'de> for Json {
         } else {
             let text = <Box<str>>::deserialize(deserializer)?;
             Self::parse(&text).map_err(D::Error::custom)
+        }
+    }
+}
+
+/// The keys of a valid JSON object, each with the text of its value. A parsed value can take thirty times the memory.
+pub fn members(mut rest: &str) -> impl Iterator<Item = (String, &str)> {
+    fn next<'a, T: DeserializeOwned>(rest: &mut &'a str) -> Option<(T, &'a str)> {
+        let text = rest
+            .trim_start()
+            .strip_prefix(['{', ':', ','])?
+            .trim_start();
+        let mut values = serde_json::Deserializer::from_str(text).into_iter();
+        let value = values.next()?.ok()?;
+        let (read, after) = text.split_at(values.byte_offset());
+        *rest = after;
+        Some((value, read))
+    }
+    std::iter::from_fn(move || Some((next(&mut rest)?.0, next::<IgnoredAny>(&mut rest)?.1)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+    use serde_json::json;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #[test]
+        fn members_are_those_of_the_parsed_object(key in r#"[{}",:\\ä ]*"#, text in ".*", number: i64) {
+            let all = json!({&key: text, "n": number, "o": {&key: [null, text]}, "z": true});
+            for written in [format!("{all}"), format!(" {all:#}\n")] {
+                let found = members(&written).map(|(key, text)| (key, text.parse::<Value>().unwrap()));
+                prop_assert_eq!(&found.collect::<Value>(), &all);
+            }
         }
     }
 }

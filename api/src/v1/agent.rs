@@ -17,6 +17,7 @@ use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
 use baton_model::json::Json;
+use baton_model::json::members;
 use baton_model::machine::Inventory;
 use baton_model::mask::{MASK, mask_map};
 use baton_model::node::edit::NodeEdit;
@@ -26,10 +27,8 @@ use baton_model::node::ramdisk::{Heartbeat, Ramdisk, allows_lookup};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::node::NodeRequest;
-use serde::Deserialize;
-use serde_json::value::RawValue;
+use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Addresses that one machine may name.
@@ -237,42 +236,39 @@ async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Resul
     cluster.propose(format!("node {}", node.id), &change).await
 }
 
-/// The large parts of what an agent sends. Nobody reads its logs.
-#[derive(Deserialize)]
-struct Sent<'a> {
-    #[serde(borrow)]
-    inventory: Option<&'a RawValue>,
-    #[serde(borrow)]
-    logs: Option<&'a RawValue>,
+/// The parts of what an agent sends, not parsed yet.
+fn parts(body: &[u8]) -> Result<impl Iterator<Item = (String, &str)>, ApiError> {
+    let invalid = |error: &dyn std::fmt::Display| {
+        ApiError::bad(format!("The request body is not valid JSON: {error}"))
+    };
+    let text = str::from_utf8(body).map_err(|error| invalid(&error))?;
+    serde_json::from_str::<IgnoredAny>(text).map_err(|error| invalid(&error))?;
+    Ok(members(text))
 }
 
-/// The other parts; `None` if they are malformed or too large to be read.
+/// Those besides inventory and logs; `None` if they are malformed or too large to be read.
 fn collected(body: &[u8]) -> Option<Map<String, Value>> {
-    let sent: Sent<'_> = serde_json::from_slice(body).ok()?;
-    let large = [sent.inventory, sent.logs].into_iter().flatten();
-    if body.len() > BODY_BYTES_MAX + large.map(|part| part.get().len()).sum::<usize>() {
-        return None;
-    }
-    let parts: BTreeMap<String, &RawValue> = serde_json::from_slice(body).ok()?;
-    parts
-        .into_iter()
+    let mut room = BODY_BYTES_MAX;
+    parts(body)
+        .ok()?
         .filter(|(name, _)| name != "inventory" && name != "logs")
-        .map(|(name, part)| Some((name, parse_json(part.get().as_bytes()).ok()?)))
+        .map(|(name, part)| {
+            room = room.checked_sub(name.len() + part.len())?;
+            Some((name, parse_json(part.as_bytes()).ok()?))
+        })
         .collect()
 }
 
 /// What an agent has found.
 fn inventory(call: &Call) -> Result<Option<Inventory>, ApiError> {
-    let sent: Sent<'_> = serde_json::from_slice(&call.body)
-        .map_err(|error| ApiError::bad(format!("The request body is not valid JSON: {error}")))?;
-    let Some(found) = sent.inventory else {
+    let Some((_, found)) = parts(&call.body)?.find(|(name, _)| name == "inventory") else {
         return Ok(None);
     };
-    if found.get().len() > BODY_BYTES_MAX {
+    if found.len() > BODY_BYTES_MAX {
         let text = format!("The inventory has more than {BODY_BYTES_MAX} bytes.");
         return Err(ApiError::bad(text));
     }
-    Ok(Inventory::from_agent(&parse_json(found.get().as_bytes())?))
+    Ok(Inventory::from_agent(&parse_json(found.as_bytes())?))
 }
 
 /// Nodes in `enroll` above which no machine gets a new one: everybody can ask for that. More than some racks of new machines at a

@@ -12,11 +12,10 @@ use crate::resource::form::{Form, is_mac};
 use crate::resource::item::{Editable, Item};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
-use baton_model::json::Json;
+use baton_model::json::{Json, members};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object, ObjectCommand};
 use baton_model::state::ClusterState;
-use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -26,7 +25,7 @@ use std::sync::Arc;
 pub(crate) struct Thing {
     object: Arc<Object>,
     /// The fields of its body, as JSON texts.
-    texts: BTreeMap<String, Box<RawValue>>,
+    texts: BTreeMap<String, Box<str>>,
 }
 
 /// Which objects a list goes through.
@@ -95,7 +94,9 @@ impl From<Arc<Object>> for Thing {
     fn from(object: Arc<Object>) -> Self {
         Self {
             // Every constructor of a body checked that it is an object.
-            texts: serde_json::from_str(object.body.as_str()).unwrap_or_default(),
+            texts: members(object.body.as_str())
+                .map(|(key, text)| (key, text.into()))
+                .collect(),
             object,
         }
     }
@@ -210,7 +211,7 @@ impl Item for Thing {
     }
 
     fn kept(&self, name: &str) -> Option<&str> {
-        self.texts.get(name).map(|text| text.get())
+        self.texts.get(name).map(|text| &**text)
     }
 }
 

@@ -326,6 +326,7 @@ fn decode_as<T: DeserializeOwned>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use baton_model::json::Json;
     use baton_model::level::Since;
     use proptest::prelude::*;
     use serde::Deserialize;
@@ -376,6 +377,17 @@ mod tests {
             parts: vec![NewPart::Fan(3)],
             height: 0,
         }
+    }
+
+    #[test]
+    fn the_private_key_of_serde_json_is_text_and_reaches_no_older_version() {
+        let text = r#"{"a":{"$serde_json::private::RawValue":"[[1]]"}}"#;
+        let bytes = encode(Schema::COMMAND, &Json::parse(text).unwrap()).unwrap();
+        assert_eq!(level_of(&bytes), 2);
+        assert_eq!(
+            decode::<Json>(Schema::COMMAND, &bytes).unwrap().as_str(),
+            text
+        );
     }
 
     #[test]

@@ -45,7 +45,7 @@ impl Report {
 #[must_use]
 pub fn kept(collected: Option<Map<String, Value>>) -> Json {
     let all = collected.as_ref().map(Json::from_map);
-    all.filter(|all| all.as_str().len() <= BODY_BYTES_MAX && is_storable(all.as_str()))
+    all.filter(|all| all.as_str().len() <= BODY_BYTES_MAX)
         .unwrap_or_else(|| {
             let error = format!(
                 "the data of the collectors cannot be read or have more than {BODY_BYTES_MAX} bytes; name fewer in \
@@ -53,11 +53,6 @@ pub fn kept(collected: Option<Map<String, Value>>) -> Json {
             );
             Json::from_map(&Map::from_iter([("error".to_owned(), error.into())]))
         })
-}
-
-/// Whether conductors can read this JSON text again. `serde_json` refuses deep nesting, and gives some keys a meaning of its own.
-pub(crate) fn is_storable(text: &str) -> bool {
-    !text.contains("$serde_json::private") && serde_json::from_str::<Value>(text).is_ok()
 }
 
 /// Whether the node is being inspected.

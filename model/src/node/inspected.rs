@@ -6,8 +6,8 @@ use super::record::NodeRecord;
 use crate::command::{DiscoveredNode, PortEdit};
 use crate::hardware::PowerDriver;
 use crate::inspection::cards::Cards;
+use crate::inspection::hooks;
 use crate::inspection::options::InspectionOptions;
-use crate::inspection::{hooks, report};
 use crate::inspection_rules;
 use crate::json::Json;
 use crate::machine::{FoundPort, Inventory, WebCall};
@@ -114,8 +114,8 @@ impl Inspected {
             calls: outcome.calls,
         };
         let text = serde_json::to_string(&all).unwrap_or_default();
-        if !report::is_storable(&text) {
-            return Err("the findings are nested too deeply, or have a reserved key".to_owned());
+        if Json::parse(&text).is_err() {
+            return Err("the findings are nested too deeply".to_owned());
         }
         let bytes = text.len();
         if bytes > CHANGES_BYTES_MAX {
@@ -203,17 +203,18 @@ fn describe(properties: &mut Map<String, Value>, found: &Inventory) {
 mod tests {
     use super::*;
     use crate::ids::{NodeId, WallMs};
+    use crate::inspection::report;
     use serde_json::json;
     use uuid::Uuid;
 
     #[test]
     fn what_cannot_be_stored_is_refused() {
-        let reserved = "$serde_json::private::RawValue";
-        let long = "a".repeat(300 << 10);
-        for (name, error) in [(reserved, "reserved key"), (&long, "are kept")] {
-            let sent = Map::from_iter([(name.to_owned(), json!(1))]);
-            assert!(report::kept(Some(sent)).to_map().keys().eq(["error"]));
-            let card = json!({"name": name, "mac_address": "52:54:00:00:00:01"});
+        let long = json!("a".repeat(300 << 10));
+        let deep = (0..122).fold(json!(1), |inner, _| json!([inner]));
+        let sent = Map::from_iter([("data".to_owned(), long.clone())]);
+        assert!(report::kept(Some(sent)).to_map().keys().eq(["error"]));
+        for (more, error) in [(json!([deep]), "too deeply"), (long, "are kept")] {
+            let card = json!({"name": "eth0", "more": more, "mac_address": "52:54:00:00:00:01"});
             let sent = json!({"interfaces": [card], "memory": {"physical_mb": 1}});
             let found = Inventory::from_agent(&sent).expect("an inventory");
             let evidence = Evidence {
