@@ -69,6 +69,19 @@ fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
             "Priority must be between 0 and 9999 for user-defined rules.",
         ));
     }
+    let actions = wish.after.get("actions").and_then(Value::as_array);
+    let mut names = actions
+        .into_iter()
+        .flatten()
+        .filter_map(|action| action["op"].as_str());
+    if wish.cluster.state().level() < 2
+        && let Some(name) =
+            names.find(|name| *name == "api-call" || name.ends_with("-port-attribute"))
+    {
+        return Err(ApiError::bad(format!(
+            "The action {name} can be used once all conductors are upgraded."
+        )));
+    }
     let is_sensitive =
         |fields: &Map<String, Value>| fields.get("sensitive") == Some(&Value::Bool(true));
     if is_sensitive(&wish.before) && !is_sensitive(&wish.after) {

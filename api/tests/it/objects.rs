@@ -556,3 +556,17 @@ async fn a_locked_node_refuses_changes_of_its_ports() {
         .await
         .expect(200);
 }
+
+#[tokio::test]
+async fn a_rule_that_older_conductors_would_fail_at_waits_for_the_upgrade() {
+    let world = World::new();
+    let rule = json!({"actions": [{"op": "api-call", "args": {"url": "https://cmdb.example/"}}]});
+    world
+        .post("/v1/inspection_rules", rule.clone())
+        .await
+        .expect(400);
+    world
+        .cluster
+        .apply(baton_model::command::Command::RaiseLevel(2));
+    world.post("/v1/inspection_rules", rule).await.expect(201);
+}

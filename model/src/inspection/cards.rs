@@ -58,7 +58,8 @@ impl<'a> Cards<'a> {
         for sent in listed.take(PER_NODE_MAX) {
             let name = sent["name"].as_str().unwrap_or_default();
             let collected = plugin_data.get("lldp_raw").map(|all| &all[name]);
-            let collected = collected.filter(|values| values.get(0).is_some());
+            // The inventory came with the token of the agent, and these without.
+            let collected = collected.filter(|_| sent["lldp"].get(0).is_none());
             let heard = |hook| {
                 let is_on = options.hooks.contains(&hook);
                 is_on.then(|| collected.unwrap_or(&sent["lldp"]))
@@ -131,14 +132,15 @@ impl<'a> Cards<'a> {
             let used = objects.iter().filter(|port| vif::vif_of(port).is_some());
             let used: Vec<Value> = used.map(|port| json!(port.id)).collect();
             ports.now.retain(|mac, port| {
-                kept.contains(&mac.as_str()) || port.get("uuid").is_some_and(|id| used.contains(id))
+                kept.contains(&mac.as_str())
+                    || ports::is_in_group(port)
+                    || port.get("uuid").is_some_and(|id| used.contains(id))
             });
         }
         // After a boot from virtual media there is none, and the node must still be able to boot from the network.
-        let booted = self
-            .all
-            .iter()
-            .find(|card| card.shown["pxe_enabled"] == true);
+        let booted = self.all.iter().find(|card| {
+            card.shown["pxe_enabled"] == true && ports.now.contains_key(&*card.port.mac)
+        });
         if let Some(booted) = booted.filter(|_| self.options.update_pxe_enabled) {
             for (mac, port) in &mut ports.now {
                 port.insert("pxe_enabled".to_owned(), (**mac == *booted.port.mac).into());
@@ -193,5 +195,32 @@ fn describe(options: &InspectionOptions, card: &Card, port: &mut Map<String, Val
         if let Some((_, name)) = found {
             port.insert("physical_network".to_owned(), name.as_str().into());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::WallMs;
+    use crate::json::Json;
+    use crate::object::Kind;
+
+    #[test]
+    fn a_boot_from_a_card_without_a_port_leaves_a_bond_as_it_is() {
+        let options = InspectionOptions {
+            add_ports: AddPorts::Disabled,
+            keep_ports: KeepPorts::Present,
+            update_pxe_enabled: true,
+            ..InspectionOptions::default()
+        };
+        let mac = "52:54:00:00:00:01";
+        let inventory = json!({"boot": {"pxe_interface": mac}, "interfaces": [{"name": "a", "mac_address": mac}]});
+        let mut member = Object::new(Kind::Port, uuid::Uuid::nil(), WallMs(0));
+        member.body = Json::parse(
+            r#"{"address": "52:54:00:00:00:02", "portgroup_uuid": "g", "pxe_enabled": true}"#,
+        )
+        .unwrap();
+        let cards = Cards::of(&options, &inventory, &[], &mut Map::new()).unwrap();
+        assert!(cards.ports(&[Arc::new(member)]).edits().unwrap().is_empty());
     }
 }

@@ -38,13 +38,7 @@ pub(crate) fn run(
                 .unwrap_or(&inventory["pci_devices"]),
         );
         match hook {
-            Hook::RamdiskError => {
-                let error = plugin_data.get("error").and_then(Value::as_str);
-                if let Some(error) = error.filter(|error| !error.is_empty()) {
-                    let error = error.replace(char::is_control, " ");
-                    return Err(format!("the deploy agent reported an error: {error:.2000}"));
-                }
-            }
+            Hook::RamdiskError => agent_error(plugin_data).map_or(Ok(()), Err)?,
             Hook::CpuCapabilities => {
                 for (flag, name) in &options.cpu_capabilities {
                     if items(&inventory["cpu"]["flags"])
@@ -180,4 +174,13 @@ fn new_disk<'a>(objects: &[Arc<Object>], inventory: &'a Value) -> Option<&'a str
         .filter(|serial| !former.contains(*serial));
     let first = new.next()?;
     new.next().is_none().then_some(first)
+}
+
+/// The error among the data of collectors, fit for `last_error`.
+pub(crate) fn agent_error(collected: &Map<String, Value>) -> Option<String> {
+    let error = collected
+        .get("error")?
+        .as_str()?
+        .replace(char::is_control, " ");
+    (!error.is_empty()).then(|| format!("the deploy agent reported an error: {error:.2000}"))
 }

@@ -4,6 +4,8 @@
 use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent, by};
 use crate::command::NodeChange;
 use crate::hardware::{PowerDriver, Slot, fake};
+use crate::inspection::hooks::agent_error;
+use crate::inspection::options::{AddPorts, InspectionOptions, KeepPorts};
 use crate::inspection::report::Report;
 use crate::machine::{AgentCall, Answer, BootState, Call, Inventory, Network, WebCall};
 use crate::node::boot;
@@ -70,7 +72,9 @@ impl WorkKind for Inspect {
     }
 
     fn silent(&self, view: NodeView<'_>, seen: &str) -> Next {
-        agent::silent(view, seen)
+        // An agent whose collector has failed may never learn which node it is.
+        let error = agent_error(&Report::among(view.context.written).collected.to_map());
+        agent::silent(view, error.as_deref().unwrap_or(seen))
     }
 
     fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
@@ -107,10 +111,18 @@ fn send(view: NodeView<'_>, calls: Vec<WebCall>) -> Next {
 /// The machine has told what it is made of.
 fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     let node = view.node;
-    let (options, objects) = (&view.context.knobs.inspection, view.context.written);
+    let objects = view.context.written;
+    let mut options = InspectionOptions::clone(&view.context.knobs.inspection);
+    if &*node.interfaces.inspect == "redfish" {
+        // A BMC knows only some of the cards, and none of their IP addresses.
+        options.keep_ports = KeepPorts::All;
+        if options.add_ports == AddPorts::Active {
+            options.add_ports = AddPorts::Connected;
+        }
+    }
     let collected = &Report::among(objects).collected;
     let evidence = Evidence {
-        options,
+        options: &options,
         objects,
         found,
         collected,

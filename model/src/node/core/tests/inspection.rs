@@ -390,3 +390,22 @@ fn the_request_of_a_rule_is_never_repeated() {
         (None, 0)
     );
 }
+
+#[test]
+fn a_bmc_that_knows_one_card_and_no_address_deletes_no_port() {
+    use crate::inspection::options::{AddPorts, KeepPorts};
+    let mut world = World::new(redfish);
+    world.knobs.inspection.add_ports = AddPorts::Active;
+    world.knobs.inspection.keep_ports = KeepPorts::Present;
+    world.inventory = inventory();
+    world.inspect();
+    world.inventory.ports.pop();
+    world.inventory.document =
+        Json::parse(r#"{"interfaces": [{"name": "1", "mac_address": "02:5a:00:00:00:01"}]}"#)
+            .expect("JSON");
+    world.inspect();
+    assert_eq!(
+        (world.state(), world.addresses().len()),
+        (ProvisionState::Manageable, 2)
+    );
+}
