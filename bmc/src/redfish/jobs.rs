@@ -113,6 +113,11 @@ impl Conversation<'_> {
                     retry_after: None,
                 }
             }
+            BmcError::Silent { bmc, .. } => BmcError::Busy {
+                bmc,
+                reason: "it did not respond to a read".into(),
+                retry_after: None,
+            },
             error => error,
         })?;
         let uploads = |task| Receipt {
@@ -122,6 +127,10 @@ impl Conversation<'_> {
         let (told, at_restart) = match start {
             Start::Upload(form) => return Ok(uploads(self.plan_upload(number, form))),
             Start::FinishUpload(task) => match self.finish_upload(task).await? {
+                // OpenBMC may install a file that it has answered like this, so it is not sent again.
+                Some(told) if matches!(self.judge_change(&told), Err(BmcError::Busy { .. })) => {
+                    return Err(self.garbled(&self.words(&told)));
+                }
                 Some(told) => (told, false),
                 // The next poll says that it was interrupted.
                 None => return Ok(uploads(task.into())),

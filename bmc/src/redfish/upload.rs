@@ -9,7 +9,7 @@ use super::multipart::{File, Form, Open, Transfer, Upload};
 use baton_model::machine::{BmcError, Receipt, Task, TaskState};
 use bytes::Bytes;
 use hyper::body::Body;
-use hyper::{Method, StatusCode, Uri};
+use hyper::{Method, Uri};
 use serde_json::{Value, json};
 use std::io;
 use std::sync::Arc;
@@ -96,7 +96,9 @@ impl Conversation<'_> {
         {
             self.link.upload = None;
             let why = match ended.answer.await {
-                Ok(Ok(told)) if told.status == StatusCode::UNAUTHORIZED => self.words(&told).into(),
+                Ok(Ok(told)) if matches!(told.status.as_u16(), 401 | 429 | 503) => {
+                    self.words(&told).into()
+                }
                 Ok(Ok(told)) => {
                     let words = format!("the upload was refused: {}", self.words(&told));
                     return Ok(task(TaskState::Failed, &words));

@@ -7,6 +7,7 @@
 use super::edit::Refused;
 use super::intent::IntentKind;
 use super::power::{Caller, PowerRequest, PowerState};
+use super::provision::ProvisionState::{CleanHold, DeployHold, ServiceHold};
 use super::record::NodeRecord;
 use super::steps::{Flow, Progress, is_for_children, name};
 use crate::state::ClusterState;
@@ -66,7 +67,12 @@ fn is_harmless(node: &NodeRecord, flow: &Progress) -> bool {
 /// Whether `node` may have the lock that it is taking.
 pub(crate) fn check(state: &ClusterState, node: &NodeRecord) -> Result<(), Refused> {
     for relative in relatives(state, node) {
-        let is_busy = relative.is_locked() || relative.provision_state.is_waiting();
+        // A held node does nothing until it gets a lock again.
+        let is_held = matches!(
+            relative.provision_state,
+            DeployHold | CleanHold | ServiceHold
+        );
+        let is_busy = relative.is_locked() || relative.provision_state.is_waiting() && !is_held;
         let why = if flashing(relative).is_some_and(|flow| !is_harmless(node, &flow)) {
             "has a firmware update. Try again when that is finished."
         } else if is_busy && flashing(node).is_some() {

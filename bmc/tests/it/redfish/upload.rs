@@ -1,11 +1,15 @@
 //! Uploads of firmware.
 
+use super::fake::{FakeBmc, json_answer};
 use super::jobs::start;
+use super::server::{Server, answer};
 use super::world::{Machine, World};
+use super::{Calls as _, client, target};
 use baton_bmc_sim::redfish::personality::OPENBMC;
-use baton_model::machine::{Answer, Call, Job, TaskState};
+use baton_model::machine::{Answer, BmcError, Call, Job, TaskState};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
+use serde_json::json;
 use std::time::Duration;
 
 /// Machines that are to get this file.
@@ -69,4 +73,44 @@ async fn uploads_take_turns_block_no_read_and_have_no_effect_before_their_end() 
 async fn a_file_that_is_too_large_for_the_bmc_is_not_uploaded() {
     let world = uploading(72, 1, vec![0; 401 << 20].into()).await;
     assert_eq!(rests(&world, &world.machines[0]).await, TaskState::Failed);
+}
+
+#[tokio::test]
+async fn a_busy_answer_to_a_whole_file_leaves_it_in_doubt() {
+    let bmc = FakeBmc::new();
+    let system = bmc.state().system_path;
+    let server = Server::plain(move |seen| match seen.path.trim_end_matches('/') {
+        "/redfish/v1" => json_answer(&json!({"UpdateService": {"@odata.id": "/service"}})),
+        "/service" => json_answer(&json!({"MultipartHttpPushUri": "/push"})),
+        "/push" => answer(
+            503,
+            &[],
+            r#"{"error": {"code": "Base.1.8.ServiceTemporarilyUnavailable"}}"#,
+        ),
+        _ => bmc.answer(seen),
+    })
+    .await;
+    let info = json!({"redfish_auth_type": "basic", "redfish_system_id": system});
+    let (client, target) = (client(), target(&server.origin, info));
+    client
+        .set_firmware(|_| std::future::ready(Ok(Full::from("abc").map_err(std::io::Error::other))));
+    let flash = Job::Flash {
+        address: "/a.bin".into(),
+        targets: Some(Vec::new()),
+    };
+    client
+        .call_once(&target, start(flash))
+        .await
+        .expect("planned");
+    while let Ok(Answer::Task(task)) = client
+        .call_once(&target, Call::ReadTask("upload:1".into()))
+        .await
+        && task.state == TaskState::Running
+    {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    let told = client
+        .call_once(&target, start(Job::FinishUpload("upload:1".into())))
+        .await;
+    assert!(matches!(told, Err(BmcError::Garbled { .. })), "{told:?}");
 }

@@ -4,7 +4,7 @@ use crate::json::Json;
 use crate::machine::{Findings, FirmwareSource};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Files in one step. A server has about a dozen parts with firmware.
 const FILES_MAX: usize = 32;
@@ -52,7 +52,19 @@ pub(in crate::node) fn wanted(step: &Value) -> Result<Vec<Update>, String> {
         update.check()?;
         Ok(update)
     };
-    list.ok_or_else(shape)?.iter().map(read).collect()
+    let all: Vec<Update> = list
+        .ok_or_else(shape)?
+        .iter()
+        .map(read)
+        .collect::<Result<_, _>>()?;
+    let different: BTreeSet<_> = all
+        .iter()
+        .map(|one| (&one.source.url, &one.targets))
+        .collect();
+    if different.len() < all.len() {
+        return Err("names a file twice. The BMC updates all parts that it fits, so name one of them, or set targets.".to_owned());
+    }
+    Ok(all)
 }
 
 /// The versions that a BMC has told.
@@ -121,6 +133,15 @@ impl Update {
         before: &'a Versions,
     ) -> Option<(&'a String, &'a String)> {
         before.get_key_value(self.component.as_deref()?)
+    }
+
+    /// What is wrong if the BMC shows network cards, and the one of this file is not among them: its result could not be checked.
+    pub(in crate::node) fn unknown_card(&self, shown: &Versions) -> Option<String> {
+        let is_card = |name: &&str| name.starts_with("nic:");
+        let name = self.component.as_deref().filter(is_card)?;
+        let cards: Vec<_> = shown.keys().map(String::as_str).filter(is_card).collect();
+        (!cards.is_empty() && !cards.contains(&name))
+            .then(|| format!("the machine has no {name}, but {}", cards.join(", ")))
     }
 
     /// Whether it is installed. `is_confirmed`: its task has succeeded.

@@ -253,8 +253,13 @@ impl<'a> Run<'a> {
                 current.file = Some(file.clone());
                 self.enter(Stage::Look)
             }
-            (Some(_), Answer::Firmware(found)) if current.stage == Stage::Look => {
+            (Some(Planned::Update(update)), Answer::Firmware(found))
+                if current.stage == Stage::Look =>
+            {
                 current.before = firmware::versions(found);
+                if let Some(why) = update.unknown_card(&current.before) {
+                    return Ok(Next::Fail(why));
+                }
                 current.stage = Stage::Send;
                 // A component that is not recorded yet gets its initial version.
                 let versions = Findings {

@@ -113,3 +113,12 @@ fn a_step_before_the_update_switches_the_children() {
         assert_eq!(world.acted.is_empty(), caller == Caller::Operator);
     }
 }
+
+#[test]
+fn the_relative_of_a_held_node_is_updated_and_the_hold_lasts_meanwhile() {
+    for mut world in families() {
+        world.cleans_by(&json!({"step": "hold"}));
+        cleans_other(&mut world, vec![update()]);
+        assert_eq!(world.refused(Verb::Unhold, json!({})).status, 409);
+    }
+}

@@ -197,6 +197,20 @@ fn a_card_keeps_its_history_while_the_bmc_hides_it() {
 }
 
 #[test]
+fn no_file_is_sent_twice_or_for_a_card_that_the_machine_does_not_have() {
+    let (mut world, mut step) = (machine(), update());
+    world.findings.firmware = Some(object(json!({"nic:A": {"current_version": "1"}})));
+    let card = |name| json!({"component": name, "url": "http://files.example/card.exe"});
+    step["args"]["settings"] = json!([card("nic:A"), card("nic:B")]);
+    let refused = world.refused(Verb::Clean, json!({"clean_steps": [step]}));
+    assert!(refused.text.contains("twice"));
+    step["args"]["settings"] = json!([card("nic:B")]);
+    world.cleans_by(&step);
+    assert!(world.last_error().contains("no nic:B, but nic:A"));
+    assert!(world.operations().is_empty());
+}
+
+#[test]
 fn a_mistyped_argument_clears_no_foreign_disks() {
     let step = json!({"interface": "raid", "step": "clear_foreign_configuration", "args": {"controler": "c"}});
     let refused = machine().refused(Verb::Clean, json!({"clean_steps": [step]}));
