@@ -118,6 +118,7 @@ impl Config {
             images: self.image_login().is_some(),
             networks: self.network_login().is_some() && self.deploy.listen.is_some(),
             volumes: self.volume_login().is_some() && self.deploy.listen.is_some(),
+            unmanaged_boot: !self.inspector.require_managed_boot && self.deploy.listen.is_some(),
             switches: self.ironic_networking.switch_config_file.is_some()
                 && self.deploy.listen.is_some(),
         }

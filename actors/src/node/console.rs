@@ -50,7 +50,7 @@ impl NodeActor {
             console.disable();
         }
         let node = ctx.address();
-        console.report_boot(boots.then_some(move |lines| {
+        console.report_boot((boots && target.is_ok()).then_some(move |lines| {
             let request = NodeRequest::Seen(format!("{PRINTS}: {lines}").into());
             let id = RequestId("console".into());
             // The next lines come soon.

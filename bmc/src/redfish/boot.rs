@@ -127,6 +127,7 @@ impl Conversation<'_> {
     ) -> Result<(), BmcError> {
         self.image = Some(image.into());
         let overrides = self.read_overrides().await?;
+        // As in sushy. A BMC may ignore a property that it does not know, and the machine would boot what DHCP names.
         if overrides.http_uri().is_none() {
             return Err(self.unsupported(
                 "its system has no HttpBootUri; set boot_interface to redfish-virtual-media",

@@ -533,9 +533,4 @@ async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
         done,
         ["0x20 set reset 1", "0x82 set power 1", "0x84 set power 0"].into()
     );
-
-    let (told, mut heard) = mpsc::unbounded_channel();
-    tokio::spawn(async move { successor.console(&one, &Reader(told)).await });
-    let console = timeout(PATIENCE, heard.recv()).await.unwrap().unwrap();
-    assert!(console.contains("cannot be bridged"), "{console}");
 }

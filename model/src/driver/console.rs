@@ -124,7 +124,16 @@ impl ConsoleTarget {
                     port("redfish_vnc_port")?.map(|port| Arc::new(VncTarget { port, password }));
                 Self::Graphical(Arc::new(redfish::parse(node, info)?), vnc)
             }
-            _ => Self::Ipmi(Arc::new(ipmi::parse(node, info)?)),
+            _ => {
+                let bmc = ipmi::parse(node, info)?;
+                // The packets of a serial console name no controller, so keys would reach another machine.
+                if bmc.bridge.is_some() {
+                    return Err(DriverInfoError::Invalid(format!(
+                        "Node {node} has ipmi_bridging, and serial over LAN cannot be bridged."
+                    )));
+                }
+                Self::Ipmi(Arc::new(bmc))
+            }
         })
     }
 

@@ -236,3 +236,43 @@ fn aliases_are_shown_as_given_and_work_as_what_they_stand_for() {
     }
     assert_eq!(dell, plain, "no alias is left");
 }
+
+#[test]
+fn a_blade_has_no_console() {
+    let info = r#"{"ipmi_address": "192.0.2.1", "ipmi_bridging": "single", "ipmi_target_channel": 0, "ipmi_target_address": "0x82"}"#;
+    let mut blade = node("ipmi", info);
+    blade.interfaces.console = "ipmitool-socat".into();
+    let told = crate::driver::console::ConsoleTarget::parse(
+        blade.id,
+        &blade.interfaces.console,
+        &blade.driver_info.to_map(),
+    );
+    let reason = told.expect_err("a blade").to_string();
+    assert!(reason.contains("cannot be bridged"), "{reason}");
+    assert_eq!(
+        validate(&blade, Slot::Console, Provided::default()),
+        Validation::Bad(reason.into())
+    );
+}
+
+#[test]
+fn an_inspection_from_the_servers_of_the_site_needs_no_kernel() {
+    let mut node = node("redfish", r#"{"redfish_address": "https://192.0.2.1"}"#);
+    node.interfaces.inspect = "agent".into();
+    for (boot, unmanaged_boot, is_good) in [
+        ("ipxe", true, true),
+        ("ipxe", false, false),
+        ("redfish-virtual-media", true, false),
+    ] {
+        node.interfaces.boot = boot.into();
+        let told = validate(
+            &node,
+            Slot::Inspect,
+            Provided {
+                unmanaged_boot,
+                ..Provided::default()
+            },
+        );
+        assert_eq!(told == Validation::Good, is_good, "{boot}: {told:?}");
+    }
+}

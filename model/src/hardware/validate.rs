@@ -26,6 +26,8 @@ pub struct Provided {
     pub volumes: bool,
     /// Switches whose ports baton sets itself.
     pub switches: bool,
+    /// PXE servers of the site that boot the agent for an inspection.
+    pub unmanaged_boot: bool,
 }
 
 impl Provided {
@@ -86,15 +88,13 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
     }
     match (slot, name) {
         (Slot::Console, "ipmitool-shellinabox") => not_implemented(node, slot, name),
-        (_, "ipmitool-socat") if ipmi::parse(node.id, &info()).is_ok_and(|bmc| bmc.bridge.is_some()) => {
-            Validation::Bad(format!("Node {} has ipmi_bridging, and serial over LAN cannot be bridged.", node.id).into())
-        }
-        (_, "ipmitool" | "ipmitool-socat") => Validation::of(ipmi::parse(node.id, &info())),
-        (Slot::Console, "redfish-ssh" | "redfish-graphical") => Validation::of(ConsoleTarget::parse(node.id, name, &info())),
+        (_, "ipmitool") => Validation::of(ipmi::parse(node.id, &info())),
+        (Slot::Console, "ipmitool-socat" | "redfish-ssh" | "redfish-graphical") => Validation::of(ConsoleTarget::parse(node.id, name, &info())),
         (_, "redfish") => Validation::of(redfish::parse(node.id, &info())),
         (Slot::Boot, _) if boots_iso(node) => iso(node, provided, is_rescued(node)),
         (Slot::Rescue, "agent") if boots_iso(node) => iso(node, provided, true),
         (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => ramdisk(node, provided, false),
+        (Slot::Inspect, "agent") if provided.unmanaged_boot && !boots_iso(node) => Validation::Good,
         // They boot what the boot interface can boot.
         (Slot::Inspect | Slot::Rescue, "agent") => validate(node, Slot::Boot, provided),
         // Its volumes are records of their own: `object::volume::check` judges them.

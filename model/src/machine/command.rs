@@ -54,6 +54,15 @@ pub enum BmcCommand {
 }
 
 impl BmcCommand {
+    /// The boot device that it sets.
+    pub(crate) fn boot_order(&self) -> Option<BootOrder> {
+        match self {
+            Self::SetBootDevice(order) => Some(*order),
+            Self::SetHttpBoot(wish) => Some(wish.0),
+            _ => None,
+        }
+    }
+
     /// Whether sending it twice does what sending it once does. The others restart or interrupt something each time.
     #[must_use]
     pub const fn is_repeatable(&self) -> bool {

@@ -98,7 +98,7 @@ pub(crate) fn named_medium(node: &NodeRecord, is_rescue: bool) -> Option<(&'stat
     };
     if is_rescue
         && given("rescue_iso")
-            .or_else(|| given("rescue_ramdisk"))
+            .or_else(|| given("rescue_kernel").and_then(|_| given("rescue_ramdisk")))
             .is_some()
     {
         return given("rescue_iso");

@@ -1,12 +1,13 @@
 //! Machines behind a BMC: which commands go to their controller, and what it means when that fails.
 //!
-//! A missing controller is never reported as a silent BMC: the sync pool would stop calling the other machines behind it.
+//! A missing controller is never reported as a silent BMC: the sync pool would stop calling the other machines behind it. Some BMCs
+//! say nothing until the controller has answered, so each job hears from the BMC itself before its command leaves.
 
 use super::Job;
+use super::link::Link;
 use super::refusal::Refusal;
 use crate::ipmi::wire::code::CompletionCode;
 use crate::ipmi::wire::command::Command;
-use crate::ipmi::wire::raw::RawCommand;
 use baton_model::driver::ipmi::{Bridge, IpmiTarget};
 use baton_model::machine::BmcError;
 
@@ -18,19 +19,10 @@ pub(super) const fn of(target: &IpmiTarget, command: &Command) -> Option<Bridge>
     }
 }
 
-/// The packets of a serial console name no controller, so keys would reach another machine.
-pub(super) fn check(target: &IpmiTarget, job: Job) -> Result<(), BmcError> {
-    let is_console = matches!(
-        job,
-        Job::Raw(
-            RawCommand::ACTIVATE_CONSOLE | RawCommand::DEACTIVATE_CONSOLE,
-            _
-        )
-    );
-    if is_console && target.bridge.is_some() {
-        return Err(Refusal::new(target, job).unsupported("serial over LAN cannot be bridged"));
-    }
-    Ok(())
+/// Whether the command of a job is for another controller.
+pub(super) fn is_needed(target: &IpmiTarget, job: Job, link: &Link) -> bool {
+    job.command(link.ids().bmc)
+        .is_some_and(|command| of(target, &command).is_some())
 }
 
 /// The command may have been carried out.

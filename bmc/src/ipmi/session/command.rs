@@ -34,7 +34,8 @@ impl Conversation {
         let must_prove = (running.job.at_most_once() || running.job == Job::Open)
             && !running.opened_here
             && now.since(link.heard_at) >= PROOF_AFTER;
-        running.step = if lacks_level || must_prove {
+        let must_hear = running.sends == 0 && bridge::is_needed(&self.target, running.job, link);
+        running.step = if lacks_level || must_prove || must_hear {
             Step::Privilege
         } else {
             Step::Command
@@ -113,8 +114,8 @@ impl Conversation {
         }
         let is_from_bridge =
             way.is_some() && (is_confirmation(&response) || code == CompletionCode::TIMEOUT);
-        if is_from_bridge && code == CompletionCode::OK {
-            running.forwarded = true;
+        let is_at_work = code.is_busy() && running.sends_here > 1;
+        if is_from_bridge && (code == CompletionCode::OK || is_at_work) {
             return Ok(self.waiting());
         }
         let result = if is_from_bridge {

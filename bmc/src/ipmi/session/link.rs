@@ -5,6 +5,7 @@ use super::job::SessionIds;
 use super::{Ignored, Io};
 use crate::ipmi::wire::Encode;
 use crate::ipmi::wire::bridge::{Bridged, innermost, is_confirmation};
+use crate::ipmi::wire::code::CompletionCode;
 use crate::ipmi::wire::command::Command;
 use crate::ipmi::wire::crypto::TrafficKeys;
 use crate::ipmi::wire::message::{CONSOLE_ADDRESS, REQUEST_SEQUENCE_MASK, Request, Response};
@@ -13,6 +14,9 @@ use crate::ipmi::wire::window::SequenceWindow;
 use baton_model::driver::ipmi::{Bridge, Privilege};
 use baton_model::env::Mono;
 use rand::Rng as _;
+
+/// Half of the 64 request numbers. The rest keeps a number from coming round again at once.
+const RETIRED_MAX: u32 = 32;
 
 /// One open session.
 pub(super) struct Link {
@@ -26,6 +30,10 @@ pub(super) struct Link {
     request: u8,
     /// The first number that it had.
     first_request: u8,
+    /// One bit for each number of the current request, while it waits for a controller behind the BMC.
+    pending: u64,
+    /// Those of earlier requests. They are not used again: a late answer need not tell which blade it is from.
+    retired: u64,
     /// Level that the BMC holds the session at.
     pub(super) privilege: Privilege,
     pub(super) opened_at: Mono,
@@ -44,6 +52,8 @@ impl Link {
             window: SequenceWindow::new(),
             request: 0,
             first_request: 0,
+            pending: 0,
+            retired: 0,
             privilege: match ceiling {
                 Privilege::Callback => Privilege::Callback,
                 Privilege::User | Privilege::Operator | Privilege::Administrator => Privilege::User,
@@ -61,20 +71,33 @@ impl Link {
     }
 
     /// Turns to the next request: answers to earlier ones are no longer taken.
-    pub(super) const fn next_request(&mut self) {
+    pub(super) fn next_request(&mut self) {
+        self.retired |= self.pending;
+        self.pending = 0;
         self.renumber();
         self.first_request = self.request;
     }
 
     /// Gives the current request another number. Answers to the earlier ones are still taken.
-    pub(super) const fn renumber(&mut self) {
-        self.request = self.request.wrapping_add(1) & REQUEST_SEQUENCE_MASK;
+    pub(super) fn renumber(&mut self) {
+        self.request = (1..=REQUEST_SEQUENCE_MASK)
+            .map(|step| self.request.wrapping_add(step) & REQUEST_SEQUENCE_MASK)
+            .find(|number| !self.is_retired(*number))
+            .unwrap_or(self.request);
+    }
+
+    const fn is_retired(&self, number: u8) -> bool {
+        self.retired & (1 << number) != 0
+    }
+
+    pub(super) const fn lacks_numbers(&self) -> bool {
+        self.retired.count_ones() >= RETIRED_MAX
     }
 
     fn is_current(&self, number: u8) -> bool {
         let after_first =
             |number: u8| number.wrapping_sub(self.first_request) & REQUEST_SEQUENCE_MASK;
-        after_first(number) <= after_first(self.request)
+        after_first(number) <= after_first(self.request) && !self.is_retired(number)
     }
 
     /// Puts `command` into `io.out` under a fresh session sequence number and the current request number: a BMC may
@@ -89,6 +112,7 @@ impl Link {
             command: command.number(),
             data: data.as_bytes(),
         };
+        self.pending |= u64::from(bridge.is_some()) << self.request;
         match bridge {
             Some(bridge) => self.seal(PayloadType::Ipmi, &Bridged(bridge, request), io),
             None => self.seal(PayloadType::Ipmi, &request, io),
@@ -140,6 +164,9 @@ impl Link {
             || bridge.is_some() && is_confirmation(&response);
         if !self.is_current(response.sequence) || !fits {
             return Err(Ignored::Unexpected);
+        }
+        if !is_confirmation(&response) && response.code != CompletionCode::TIMEOUT {
+            self.pending &= !(1 << response.sequence);
         }
         Ok(response)
     }

@@ -110,8 +110,6 @@ struct Running {
     opened_here: bool,
     /// The level was raised because the BMC asked for it, so it is not raised again.
     raised: bool,
-    /// The BMC has passed the command on to another controller, so it knows the session.
-    forwarded: bool,
     /// A command that must not run twice, as it was sent.
     frozen: Option<Box<[u8]>>,
     /// Datagrams sent for the job in all.
@@ -202,7 +200,9 @@ impl Conversation {
     pub fn is_stale(&self, now: Mono) -> bool {
         match &self.phase {
             Phase::Open(link) => {
-                now.since(link.heard_at) >= IDLE_MAX || now.since(link.opened_at) >= LIFE_MAX
+                now.since(link.heard_at) >= IDLE_MAX
+                    || now.since(link.opened_at) >= LIFE_MAX
+                    || link.lacks_numbers()
             }
             Phase::Closed | Phase::Opening(_) => false,
         }
@@ -227,7 +227,6 @@ impl Conversation {
             step: Step::Command,
             opened_here: false,
             raised: false,
-            forwarded: false,
             frozen: None,
             sends: 0,
             sends_here: 0,
@@ -236,9 +235,6 @@ impl Conversation {
             asked_at: now,
             repeat_at: now,
         });
-        if let Err(error) = bridge::check(&self.target, job) {
-            return self.finish(Err(error));
-        }
         let own = self.session_ids().map(|ids| ids.bmc);
         if job.bound_to().is_some_and(|id| own != Some(id)) {
             let error = Refusal::new(&self.target, job).session_over();
@@ -295,8 +291,10 @@ impl Conversation {
         let Some(running) = &self.running else {
             return Progress::Waiting(Mono(u64::MAX));
         };
+        let is_bridged = running.step == Step::Command
+            && matches!(&self.phase, Phase::Open(link) if bridge::is_needed(&self.target, running.job, link));
         if now >= running.deadline {
-            if running.forwarded {
+            if is_bridged {
                 let error = bridge::unanswered(Refusal::new(&self.target, running.job));
                 return self.finish(Err(error));
             }
@@ -305,6 +303,10 @@ impl Conversation {
             // Whoever is silent for a whole budget has likely forgotten the session too.
             self.phase = Phase::Closed;
             return self.finish(Err(error));
+        }
+        // A bridge may pass a repetition on, or answer it with "busy", which would be read as "not carried out".
+        if is_bridged && running.frozen.is_some() && running.sends_here > 0 {
+            return Progress::Waiting(running.deadline);
         }
         if now < running.repeat_at {
             return self.waiting();
@@ -323,7 +325,7 @@ impl Conversation {
                     SENDS_WARM
                 };
                 let movable = !running.opened_here
-                    && !running.forwarded
+                    && !is_bridged
                     && running.frozen.is_none()
                     && running.job.bound_to().is_none();
                 if movable && running.sends_here >= limit {

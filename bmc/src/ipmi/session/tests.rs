@@ -1,5 +1,6 @@
 //! A conversation against a small BMC made of the same codecs, on a clock that only these tests move.
 
+mod blades;
 mod hour;
 
 use super::*;
@@ -13,7 +14,7 @@ use crate::ipmi::wire::rakp::{
 };
 use crate::ipmi::wire::raw::RawCommand;
 use crate::ipmi::wire::window::SequenceWindow;
-use baton_model::driver::ipmi::{Bridge, Hop, IPMI_PORT, IpmiProtocol, Privilege};
+use baton_model::driver::ipmi::{IPMI_PORT, IpmiProtocol, Privilege};
 use baton_model::machine::PowerReading;
 use baton_model::secret::Secret;
 use proptest::prelude::*;
@@ -71,6 +72,10 @@ struct FakeBmc {
     closed: u32,
     /// Every datagram that reached it.
     heard: u32,
+    /// The number of each request that it was to pass on. No blade answers.
+    bridged: Vec<u8>,
+    /// What it says to the `n`-th of them.
+    confirm: fn(usize) -> Option<CompletionCode>,
 }
 
 impl FakeBmc {
@@ -92,6 +97,8 @@ impl FakeBmc {
             opened: 0,
             closed: 0,
             heard: 0,
+            bridged: Vec::new(),
+            confirm: |_| Some(CompletionCode::OK),
         }
     }
 
@@ -281,7 +288,10 @@ impl FakeBmc {
             Command::ChassisControl(ControlAction::PowerUp) => self.power_on = true,
             Command::ChassisControl(ControlAction::PowerDown) => self.power_on = false,
             Command::ChassisControl(_) => self.resets += 1,
-            Command::Raw(_) => {}
+            Command::Raw(_) => {
+                self.bridged.push(request.sequence);
+                code = (self.confirm)(self.bridged.len())?;
+            }
             Command::CloseSession(id) => {
                 if self.sessions.iter().any(|(held, _)| *held == id) {
                     closes = Some(id);
@@ -418,28 +428,6 @@ fn a_cold_read_takes_four_round_trips_and_a_warm_one_takes_one() {
     );
     assert_eq!(world.read(), ON);
     assert_eq!((world.bmc.heard, world.bmc.opened), (5, 1));
-}
-
-#[test]
-fn a_silent_blade_is_no_silent_bmc_and_costs_no_session() {
-    let mut world = World::new(target());
-    assert_eq!(world.read(), ON);
-    let blade = Hop {
-        channel: 0,
-        address: 0x82,
-    };
-    let bridge = Some(Bridge {
-        local: 0x20,
-        transit: None,
-        target: blade,
-    });
-    world
-        .conversation
-        .retarget(Arc::new(IpmiTarget { bridge, ..target() }));
-    let told = world.run(Job::Control(ControlAction::PowerDown));
-    assert!(matches!(told, Err(BmcError::Garbled { .. })), "{told:?}");
-    world.conversation.retarget(Arc::new(target()));
-    assert_eq!((world.read(), world.bmc.opened), (ON, 1));
 }
 
 #[test]

@@ -185,3 +185,19 @@ async fn a_machine_that_is_starting_is_busy_and_an_odd_value_is_declined() {
     let told = boot_from_disk(&server).await;
     assert!(matches!(told, Err(BmcError::Declined { .. })), "{told:?}");
 }
+
+#[tokio::test]
+async fn http_boot_is_refused_where_the_bmc_might_ignore_the_address() {
+    let BmcCommand::SetBootDevice(order) = from(BootDevice::UefiHttp, false) else {
+        panic!("no boot device");
+    };
+    for (shown, works) in [(json!({}), false), (json!({"HttpBootUri": null}), true)] {
+        let (server, changes) = with_judge("", shown, |_| answer(204, &[], "")).await;
+        let boot = BmcCommand::SetHttpBoot(Box::new((order, "http://h/a.iso".into())));
+        let told = client()
+            .send(&target(&server.origin, json!({})), boot)
+            .await;
+        assert_eq!(told.is_ok(), works, "{told:?}");
+        assert_eq!(versions(&changes).is_empty(), !works);
+    }
+}

@@ -295,7 +295,9 @@ pub(super) fn start_instance(view: NodeView<'_>) -> Vec<Step> {
 /// Has the machine boot the instance on its disk from now on. Most do so by themselves when no other device is set.
 pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Step> {
     let mut all = firmware(node, true);
-    all.extend(boot_from(node, BootDevice::Disk, true).map(Step::Try));
+    let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
+    let step = if ramdisk_lasts { Step::Send } else { Step::Try };
+    all.extend(boot_from(node, BootDevice::Disk, true).map(step));
     all
 }
 

@@ -2,7 +2,7 @@
 
 use super::NodeView;
 use crate::hardware::PowerDriver;
-use crate::machine::{BmcCommand, BmcError, BootOrder};
+use crate::machine::{BmcCommand, BmcError};
 use crate::node::interface::ReadError;
 use std::time::Duration;
 
@@ -33,8 +33,11 @@ impl NotTaken<'_> {
 
     /// A lasting boot device that the BMC does not keep is told for one boot (Ironic `redfish/management.py`).
     pub(super) fn for_one_boot(&self, view: NodeView<'_>) -> Option<BmcCommand> {
-        let BmcCommand::SetBootDevice(order) = self.command else {
-            return None;
+        let mut command = self.command.clone();
+        let order = match &mut command {
+            BmcCommand::SetBootDevice(order) => order,
+            BmcCommand::SetHttpBoot(wish) => &mut wish.0,
+            _ => return None,
         };
         let is_declined = matches!(
             self.error,
@@ -42,10 +45,8 @@ impl NotTaken<'_> {
         );
         let may_help =
             order.persistent && is_declined && PowerDriver::of(view.node) == PowerDriver::Redfish;
-        may_help.then_some(BmcCommand::SetBootDevice(BootOrder {
-            persistent: false,
-            ..*order
-        }))
+        order.persistent = false;
+        may_help.then_some(command)
     }
 }
 

@@ -3,7 +3,8 @@
 use super::asked::deploy;
 use super::deployment::object;
 use super::*;
-use crate::machine::BiosRegistry;
+use crate::machine::{BiosRegistry, BootDevice};
+use crate::node::boot::remembered;
 use crate::node::ramdisk::is_medium_url;
 use serde_json::{Value, json};
 
@@ -36,13 +37,58 @@ fn the_operator_decides_which_boot_devices_last() {
 }
 
 #[test]
+fn the_disk_must_replace_a_lasting_device_of_the_ramdisk() {
+    for (word, is_active) in [("Always", false), ("Default", true)] {
+        let mut world = with_info(json!({"force_persistent_boot_device": word}));
+        // The disk is the seventh command, and is then tried for one boot.
+        world.takes.extend(vec![Ok(()); 6]);
+        world.takes.extend([Err(declined()), Err(declined())]);
+        world.verb(Verb::Deploy, json!({})).unwrap();
+        world.advance(Duration::from_secs(5));
+        world.agent_calls();
+        world.advance(deployment::STEP + Duration::from_secs(15));
+        assert_eq!(world.state() == ProvisionState::Active, is_active);
+        assert_eq!(world.record().last_error.is_none(), is_active);
+    }
+}
+
+#[test]
+fn the_device_of_the_ramdisk_is_not_told_again_for_the_instance() {
+    let mut world = with_info(json!({"force_persistent_boot_device": "Always"}));
+    world.takes.extend([Ok(()), Ok(()), Err(declined())]);
+    deploy(&mut world);
+    assert_eq!(remembered(world.record()), None);
+}
+
+#[test]
+fn http_boot_that_cannot_last_is_told_for_each_boot() {
+    let mut world = World::deployable(|node| {
+        node.interfaces.boot = "redfish-https".into();
+        node.interfaces.deploy = "ramdisk".into();
+        node.instance_info = object(json!({"boot_iso": "http://h/live.iso"}));
+    });
+    world.state.raise_level(2);
+    world.takes.extend([Ok(()), Err(declined())]);
+    world.verb(Verb::Deploy, json!({})).unwrap();
+    world.advance(Duration::from_secs(15));
+    assert_eq!(world.state(), ProvisionState::Active);
+    assert!(matches!(&world.acted[2], BmcCommand::SetHttpBoot(wish) if !wish.0.persistent));
+    assert_eq!(remembered(world.record()), Some(BootDevice::UefiHttp));
+}
+
+#[test]
 fn a_rescue_prefers_its_own_files() {
-    for (key, expected) in [
-        ("rescue_iso", "/rescue"),
-        ("rescue_ramdisk", "/boot.iso"),
-        ("other", "/deploy"),
+    for (keys, expected) in [
+        (&["rescue_iso"][..], "/rescue"),
+        (&["rescue_kernel", "rescue_ramdisk"], "/boot.iso"),
+        (&["rescue_ramdisk"], "/deploy"),
+        (&[], "/deploy"),
     ] {
-        let mut world = with_info(json!({"deploy_iso": "http://h/deploy", key: "http://h/rescue"}));
+        let mut info = json!({"deploy_iso": "http://h/deploy"});
+        for key in keys {
+            info[*key] = "http://h/rescue".into();
+        }
+        let mut world = with_info(info);
         deploy(&mut world);
         assert!(
             world

@@ -6,6 +6,7 @@ use crate::machine::{BmcCommand, BmcError, Call};
 use crate::node::boot;
 use crate::node::intent::BmcWrite;
 use crate::node::interface::{Note, ReadError};
+use crate::node::ramdisk::Ramdisk;
 use crate::node::work::{NotTaken, Remedy};
 use std::time::Duration;
 
@@ -61,10 +62,12 @@ impl Work {
         if !is_announced {
             let mut changes: Vec<NodeChange> =
                 hands.contact.fenced(hands.node).into_iter().collect();
+            // The device of a ramdisk is not kept: it would be told again when the instance starts.
             if errand.is_kept_by_us
-                && let BmcCommand::SetBootDevice(order) = &write.command
+                && Ramdisk::of(hands.node).is_none_or(|ramdisk| ramdisk.url.is_some())
+                && let Some(order) = write.command.boot_order()
             {
-                let info = boot::after_setting(hands.node, *order, true);
+                let info = boot::after_setting(hands.node, order, true);
                 changes.extend(info.map(NodeChange::InternalInfo));
             }
             let intent = self.intent;
@@ -207,7 +210,7 @@ impl Work {
             Remedy::None => {
                 self.status = kind.status(error);
                 let mut text = error.to_string();
-                if let BmcCommand::SetBootDevice(order) = errand.command
+                if let Some(order) = errand.command.boot_order()
                     && !self.steps.is_empty()
                 {
                     text = format!(
