@@ -12,14 +12,9 @@ use hyper::Uri;
 use serde_json::{Value, json};
 
 /// The ids of that log under a system, the best first: HPE, Lenovo twice, Supermicro, OpenBMC, others.
-const OF_SYSTEM: &[&str] = &[
-    "IML",
-    "PlatformLog",
-    "StandardLog",
-    "Log1",
-    "EventLog",
-    "SEL",
-];
+const OF_SYSTEM: &[&str] = &["IML", "PlatformLog", WITH_AUDIT, "Log1", "EventLog", "SEL"];
+/// Lenovo records logins in this log too.
+const WITH_AUDIT: &str = "StandardLog";
 /// The same under a manager: Dell and AMI. There, `Log1` and `EventLog` record logins, and must not be cleared.
 const OF_MANAGER: &[&str] = &["SEL"];
 /// Resources that may lead to the log: those of a system and of three managers.
@@ -30,13 +25,13 @@ impl Conversation<'_> {
     pub(super) async fn read_log(&mut self, source: &LogSource) -> Result<LogPart, BmcError> {
         let mut part = LogPart::default();
         match source {
-            LogSource::Start | LogSource::Summary(_) | LogSource::Records(_) => {
+            LogSource::Start | LogSource::Summary(_) | LogSource::Record(_) => {
                 part.next = Some(LogSource::Search(self.log_places().await?));
             }
             LogSource::Search(places) => {
                 let mut places = places.clone();
-                let service = self.search_log(&mut places).await?;
-                part.next = match service.and_then(|service| link_at(&service, "/Entries")) {
+                let found = self.search_log(&mut places).await?;
+                part.next = match found.and_then(|found| link_at(&found, "/Entries")) {
                     Some(path) => Some(head(path.path(), true, None)),
                     None => (!places.is_empty()).then_some(LogSource::Search(places)),
                 };
@@ -65,7 +60,16 @@ impl Conversation<'_> {
     pub(super) async fn clear_log(&mut self) -> Result<(), BmcError> {
         let mut places = self.log_places().await?;
         for _ in 0..SEARCH_MAX {
-            if let Some(service) = self.search_log(&mut places).await? {
+            let Some(path) = places.first().cloned() else {
+                break;
+            };
+            if last_word(&path).eq_ignore_ascii_case(WITH_AUDIT) {
+                return Err(self.unsupported("its event log is also its audit log"));
+            }
+            let Some(service) = self.search_log(&mut places).await? else {
+                return Err(self.unsupported(&format!("{path} is missing or forbidden")));
+            };
+            if link_at(&service, "/Entries").is_some() {
                 let target = service["Actions"]["#LogService.ClearLog"]["target"]
                     .as_str()
                     .and_then(answer::link);
@@ -88,19 +92,15 @@ impl Conversation<'_> {
             .collect())
     }
 
-    /// Reads the first place. Returns it if it is the log service, and else replaces it by those that it names.
+    /// Returns the first place, if it can be read, and replaces it by those that it names.
     async fn search_log(&mut self, places: &mut Vec<Box<str>>) -> Result<Option<Value>, BmcError> {
         if places.is_empty() {
             return Ok(None);
         }
         let path = places.remove(0);
-        let found = self
-            .resource(&self.named(&path)?)
-            .await?
-            .unwrap_or_default();
-        if link_at(&found, "/Entries").is_some() {
-            return Ok(Some(found));
-        }
+        let Some(found) = self.resource(&self.named(&path)?).await? else {
+            return Ok(None);
+        };
         let services = answer::members(&found);
         let ids = if path.contains("/Managers/") {
             OF_MANAGER
@@ -115,7 +115,7 @@ impl Conversation<'_> {
         let named = known.cloned().chain(link_at(&found, "/LogServices"));
         places.splice(..0, named.map(|path: Uri| path.path().into()));
         places.truncate(SEARCH_MAX);
-        Ok(None)
+        Ok(Some(found))
     }
 
     async fn log_head(

@@ -46,7 +46,7 @@ async fn events_have_the_meaning_that_ipmitool_gives_them() {
     );
     let sim = with_events(&events).await;
     let (client, target) = (client(), sim.target());
-    let read = walk(LogSource::Records(0), async |call| {
+    let read = walk(LogSource::Record(0), async |call| {
         client.call(&target, &call, BUDGET).await
     })
     .await;
@@ -87,6 +87,10 @@ async fn the_end_of_a_long_log_is_read_and_the_log_is_cleared() {
         )
     );
     assert_eq!(walk(watch.clone(), &ask).await, LogPart::default());
+
+    // A slow BMC has the whole time of a call for each entry.
+    let told = ask(Call::ReadLog(Box::new(LogSource::Record(0)))).await;
+    assert!(matches!(told, Ok(Answer::LogPart(part)) if part.entries.len() == 1));
 
     // Without the record at which the newest ones would begin.
     let delete = BmcCommand::SendRaw("0x0a 0x46 0 0 171 0".into());

@@ -1,10 +1,12 @@
 //! Sensors over IPMI: the client and `ipmitool` read the same from `ipmi_sim`, and from our simulator.
 
-use crate::ipmi_sim::{BUDGET, Sim, client};
+use crate::ipmi_sim::{BUDGET, Sim, client, send};
 use baton_bmc_sim::fault::Part;
 use baton_bmc_sim::{Farm, FarmConfig, Fault, Layout};
-use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget, Privilege};
-use baton_model::machine::{Answer, BmcError, Call, Health, Sensor, SensorSource, Unit};
+use baton_model::driver::ipmi::{Bridge, Hop, IpmiProtocol, IpmiTarget, Privilege};
+use baton_model::machine::{
+    Answer, BmcCommand, BmcError, Call, Health, LogSource, Sensor, SensorSource, Unit,
+};
 use baton_model::secret::Secret;
 use std::collections::VecDeque;
 use std::net::Ipv4Addr;
@@ -228,4 +230,52 @@ async fn each_part_of_a_simulated_machine_can_fail() {
         let bad = sensors.iter().filter(|one| one.health != Some(Health::Ok));
         assert_eq!(Vec::from_iter(bad.map(|one| &*one.name)), [name]);
     }
+}
+
+#[tokio::test]
+async fn a_blade_has_its_own_sensors_and_log() {
+    let parts = |name, number| {
+        let event = format!("sel_add 0x20 2 0 0 0 0 0x20 0 4 8 {number} 0x6f 1 255 255\n");
+        format!(
+            "{}sel_enable 0x20 10 0x0a\n{event}{event}",
+            sensor(number, name, 8, None)
+        )
+    };
+    // The owner in a record is in decimal.
+    let of_blade = parts("Blade", 2)
+        .replace("0x20", "0x82")
+        .replace(" 32 0 2 ", " 130 0 2 ");
+    let add = "mc_add 0x82 1 no-device-sdrs 1 9 8 0x9f 0x0002a2 0xf02\nmc_enable 0x82\n";
+    let sim = Sim::with(&[add, &of_blade, &parts("Chassis", 1)].concat()).await;
+    let (client, chassis) = (client(), sim.target());
+    let blade = Arc::new(IpmiTarget {
+        bridge: Some(Bridge {
+            local: 0x20,
+            transit: None,
+            target: Hop {
+                channel: 0,
+                address: 0x82,
+            },
+        }),
+        ..IpmiTarget::clone(&chassis)
+    });
+    let has = async |target: &Arc<IpmiTarget>, name: &str, events: &[Option<u8>]| {
+        let ask = async |call| client.call(target, &call, BUDGET).await;
+        let sensors = walk(&ask).await;
+        assert_eq!(Vec::from_iter(sensors.iter().map(|one| &*one.name)), [name]);
+        let log = crate::event_log::walk(LogSource::Start, &ask).await;
+        assert_eq!(
+            Vec::from_iter(log.entries.iter().map(|one| one.sensor)),
+            events
+        );
+    };
+    tokio::join!(
+        has(&blade, "Blade", &[Some(2); 2]),
+        has(&chassis, "Chassis", &[Some(1); 2])
+    );
+    send(&client, &blade, BmcCommand::ClearLog)
+        .await
+        .expect("cleared");
+    has(&blade, "Blade", &[]).await;
+    has(&chassis, "Chassis", &[Some(1); 2]).await;
 }

@@ -44,8 +44,8 @@ pub enum LogSource {
     Entries(Vec<Box<str>>),
     /// The summary of an IPMI log, with its mark.
     Summary(u64),
-    /// Some IPMI entries, from the one with this id on.
-    Records(u16),
+    /// The IPMI entry with this id.
+    Record(u16),
 }
 
 /// What one call tells.

@@ -167,8 +167,8 @@ pub enum SensorSource {
     Resource(Box<str>),
     /// The IPMI sensor data record with this id.
     Record(u16),
-    /// The IPMI sensors that these records describe.
-    Described(Vec<Box<[u8]>>),
+    /// The IPMI sensor that this record describes.
+    Described(Box<[u8]>),
 }
 
 /// What one source tells.

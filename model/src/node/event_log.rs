@@ -9,7 +9,7 @@ use crate::machine::{
 };
 
 /// Calls of one read. They reach the end of 4,096 IPMI entries, where the BMC can only be read from the first one on.
-const CALLS_MAX: u16 = 520;
+const CALLS_MAX: u16 = 4097;
 /// After so many unreadable answers in a row, the log is left alone until the next search: it may be too large.
 const GARBLED_MAX: u8 = 3;
 /// For a day an entry is recent and its node needs attention, so that each shift sees it.
@@ -29,8 +29,8 @@ pub(super) struct EventLog {
     read: LogPart,
     calls: u16,
     garbled: u8,
-    /// The last new critical entry, and when it was read.
-    critical: Option<(LogEntry, WallMs)>,
+    /// The last new critical entries, the oldest first, and when they were read.
+    critical: Vec<(LogEntry, WallMs)>,
 }
 
 impl EventLog {
@@ -47,10 +47,15 @@ impl EventLog {
         if self.source().is_some() {
             return;
         }
-        if self.search_at <= now {
-            (self.watch, self.search_at, self.garbled) = (Some(LogSource::Start), search_at, 0);
+        let is_search = self.search_at <= now;
+        if is_search {
+            self.watch.get_or_insert(LogSource::Start);
+            (self.search_at, self.garbled) = (search_at, 0);
         }
-        self.read.next = self.watch.clone().filter(|_| self.garbled < GARBLED_MAX);
+        self.read.next = match &self.watch {
+            Some(LogSource::Head { .. }) if is_search => Some(LogSource::Start),
+            watch => watch.clone().filter(|_| self.garbled < GARBLED_MAX),
+        };
     }
 
     /// What to ask next; `None` between reads.
@@ -81,6 +86,17 @@ impl EventLog {
                 if read.next.is_none() {
                     return self.end(wall, read);
                 }
+                // A search that finds the same log again keeps its mark.
+                if let Some(LogSource::Head { path, is_short, .. }) = self.watch.clone()
+                    && read.next
+                        == Some(LogSource::Head {
+                            path,
+                            is_short,
+                            mark: None,
+                        })
+                {
+                    read.next.clone_from(&self.watch);
+                }
                 (self.read, self.calls) = (read, calls);
             }
             Err(error) => {
@@ -105,21 +121,21 @@ impl EventLog {
             return counts;
         };
         let is_first = self.report.total.is_none();
-        let unseen = read
-            .entries
-            .iter()
-            .rev()
-            .filter(|entry| !self.has(entry.mark));
-        let mut critical = None;
-        for entry in unseen {
+        // What precedes all known entries is old. A known mark at the end proves nothing: without a clock, events repeat exactly.
+        let old = read.entries.iter().position(|entry| self.has(entry.mark));
+        for entry in read.entries.iter().skip(old.unwrap_or(0)) {
+            if self.has(entry.mark) {
+                continue;
+            }
             counts[entry.severity as usize] += u64::from(!is_first);
             // Without an earlier read, only the clock of the BMC tells what is new.
             let is_new = !is_first || entry.at.is_some_and(|at| at.0.abs_diff(wall.0) < RECENT_MS);
             if is_new && entry.severity == Health::Critical {
-                critical.get_or_insert_with(|| (entry.clone(), wall));
+                self.critical.push((entry.clone(), wall));
             }
         }
-        self.critical = critical.or(self.critical.take());
+        let surplus = self.critical.len().saturating_sub(LOG_ENTRIES_MAX.into());
+        self.critical.drain(..surplus);
         read.entries.shrink_to_fit();
         (self.report.total, self.report.entries, self.watch) =
             (Some(total), read.entries, Some(watch));
@@ -138,12 +154,17 @@ impl EventLog {
     /// What has to replace the recorded alarm, if anything.
     pub(super) fn alarm(&self, recorded: Option<&LogAlarm>, wall: WallMs) -> Option<LogAlarm> {
         let age = |at: WallMs| wall.0.abs_diff(at.0);
-        let news = self.critical.as_ref().filter(|(entry, read_at)| {
+        let mut later = self
+            .critical
+            .iter()
+            .rev()
+            .take_while(|(entry, _)| recorded.is_none_or(|told| told.mark != entry.mark));
+        let news = later.find(|(entry, read_at)| {
             let is_told = recorded.is_some_and(|told| {
                 let is_repeated = told.text == entry.text
                     && read_at.0 < told.at.0 + RECENT_MS
                     && !self.has_lost(told.mark);
-                told.mark == entry.mark || is_repeated || age(told.at) < ALARM_PAUSE_MS
+                is_repeated || age(told.at) < ALARM_PAUSE_MS
             });
             !is_told && !self.has_lost(entry.mark)
         });
@@ -175,4 +196,34 @@ fn named(mut entry: LogEntry, sensors: &[Sensor]) -> LogEntry {
         entry.text = format!("{} ({})", entry.text, sensor.name).into();
     }
     entry
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_keeps_the_mark_of_the_same_log() {
+        let head = |path: &str, mark| LogSource::Head {
+            path: path.into(),
+            is_short: true,
+            mark,
+        };
+        let searching = |watch| {
+            let mut log = EventLog {
+                watch: Some(watch),
+                ..EventLog::default()
+            };
+            log.begin(Mono(0), Mono(1));
+            log
+        };
+        let summary = LogSource::Summary(7);
+        assert_eq!(searching(summary.clone()).source(), Some(&summary));
+        for (found, mark) in [("/SEL", Some(7)), ("/IML", None)] {
+            let mut log = searching(head("/SEL", Some(7)));
+            assert_eq!(log.source(), Some(&LogSource::Start));
+            log.hear(WallMs(0), Ok(head(found, None).into()), &[]);
+            assert_eq!(log.source(), Some(&head(found, mark)));
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! The sensor readings of one machine, in the memory of its conductor, and the round that renews them source by source.
 //!
-//! A *search* follows everything that the BMC names. The rounds after it read only the sources that had sensors, or could not be read.
+//! A *search* follows everything that the BMC names. The rounds after it read only the sources that had sensors, and continue the
+//! search at those that could not be read.
 
 use super::interface::ReadError;
 use crate::env::Mono;
@@ -19,16 +20,15 @@ pub(super) const HISTORY_MAX: usize = 144;
 const FAILURES_MAX: u8 = 3;
 /// After so many incomplete rounds in a row, what is missing is not expected back.
 const INCOMPLETE_MAX: u8 = 3;
-/// IPMI sensors that one call reads after a search. They share the cost of a call, and fit into its 5 s on a slow BMC.
-const BATCH_MAX: usize = 8;
 
 /// One read of all sensors.
 #[derive(Clone, Debug, Default)]
 struct Round {
-    is_search: bool,
     /// Until when the result of this search is used.
     until: Mono,
     sources: Vec<SensorSource>,
+    /// How many of them, from the first on, an earlier round has searched.
+    known: usize,
     /// How many of them have been asked.
     done: usize,
     /// Those that had sensors.
@@ -41,22 +41,16 @@ struct Round {
 }
 
 impl Round {
-    fn keep(&mut self, source: SensorSource) {
-        match (self.useful.last_mut(), source) {
-            (Some(SensorSource::Described(batch)), SensorSource::Described(more))
-                if batch.len() < BATCH_MAX =>
-            {
-                batch.extend(more)
-            }
-            (_, source) => self.useful.push(source),
-        }
+    /// Whether the source that was asked last has never answered before.
+    const fn is_search(&self) -> bool {
+        self.done > self.known
     }
 
     fn add(&mut self, part: SensorPart) {
         let sensors = part.sensors.into_iter();
         self.sensors.extend(sensors.filter(|one| !one.is_blank()));
         for source in part.more {
-            if self.is_search && !self.sources.contains(&source) {
+            if self.is_search() && !self.sources.contains(&source) {
                 self.sources.push(source);
             }
         }
@@ -77,8 +71,8 @@ pub(super) struct Readings {
     report: SensorReport,
     /// Of the last round, if it brought anything.
     digest: Option<SensorDigest>,
-    /// The sources that the last search found, and until when they are used.
-    found: Option<(Vec<SensorSource>, Mono)>,
+    /// How rounds begin until the next search.
+    found: Option<Round>,
     /// Rounds in a row that missed something, or found nothing.
     incomplete: u8,
     round: Option<Round>,
@@ -87,13 +81,13 @@ pub(super) struct Readings {
 impl Readings {
     /// Begins a round, unless one is under way. If it is a search, the next one is at `search_at`.
     pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
-        self.found.take_if(|(_, until)| *until <= now);
-        let known = self.found.as_ref().map(|(sources, _)| sources);
-        self.round.get_or_insert_with(|| Round {
-            is_search: known.is_none(),
-            until: search_at,
-            sources: known.cloned().unwrap_or_else(|| vec![SensorSource::All]),
-            ..Round::default()
+        self.found.take_if(|found| found.until <= now);
+        self.round.get_or_insert_with(|| {
+            self.found.clone().unwrap_or_else(|| Round {
+                until: search_at,
+                sources: vec![SensorSource::All],
+                ..Round::default()
+            })
         });
     }
 
@@ -109,19 +103,17 @@ impl Readings {
             return;
         };
         round.done += 1;
+        if !round.is_search() || told.as_ref().is_ok_and(|part| !part.sensors.is_empty()) {
+            round.useful.push(source);
+        } else if told.is_err() {
+            round.failed.push(source);
+        }
         match told {
             Ok(part) => {
                 round.failures = 0;
-                if !part.sensors.is_empty() {
-                    round.keep(source);
-                } else if !part.more.is_empty() {
-                    // Outside a search, this is a source that has failed during the last one.
-                    self.found = None;
-                }
                 round.add(part);
             }
             Err(error) => {
-                round.failed.push(source);
                 round.failures += match &error {
                     // The BMC is there. A Cisco C240 was recorded with `null` for twenty drives in a row.
                     ReadError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
@@ -139,8 +131,13 @@ impl Readings {
     }
 
     fn end(&mut self, wall: WallMs, mut round: Round) {
-        if round.is_search && round.failures < FAILURES_MAX && !round.useful.is_empty() {
-            self.found = Some(([round.useful, round.failed].concat(), round.until));
+        if round.is_search() && round.failures < FAILURES_MAX && !round.useful.is_empty() {
+            self.found = Some(Round {
+                until: round.until,
+                known: round.useful.len(),
+                sources: [round.useful, round.failed].concat(),
+                ..Round::default()
+            });
         }
         let is_whole = round.problem.is_none() && !round.sensors.is_empty();
         self.incomplete = if is_whole {
@@ -211,7 +208,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn after_a_search_sensors_are_read_in_batches_although_a_source_fails() {
+    fn the_search_continues_when_a_failed_source_answers() {
         let mut readings = Readings::default();
         let sensor = Sensor {
             kind: SensorKind::Fan,
@@ -225,13 +222,18 @@ mod tests {
             let mut calls = 0;
             while let Some(source) = readings.source() {
                 let mut part = SensorPart::default();
-                let described = |number: u8| SensorSource::Described(vec![[number].into()]);
+                let described = |number: u8| SensorSource::Described([number].into());
                 match source {
                     SensorSource::All => part
                         .more
                         .extend((0..20).map(described).chain([SensorSource::Record(1)])),
-                    SensorSource::Described(all) => part.sensors = vec![sensor.clone(); all.len()],
-                    _ => part.more.extend(is_repaired.then(|| described(20))),
+                    SensorSource::Described(_) => part.sensors.push(sensor.clone()),
+                    // Like a storage controller, it has a sensor and names another.
+                    _ if is_repaired => {
+                        part.sensors.push(sensor.clone());
+                        part.more.push(described(20));
+                    }
+                    _ => {}
                 }
                 let error = BmcError::Declined {
                     bmc: "".into(),
@@ -242,11 +244,12 @@ mod tests {
                 readings.hear(WallMs(0), told.ok_or(error.into()));
                 calls += 1;
             }
+            assert_eq!(readings.is_whole(), is_repaired);
             (calls, readings.sensors().len())
         };
         assert_eq!(
-            [false, false, true, true, true].map(&mut calls),
-            [(22, 20), (4, 20), (4, 20), (23, 21), (3, 21)]
+            [false, false, true, true].map(&mut calls),
+            [(22, 20), (21, 20), (22, 22), (22, 22)]
         );
     }
 

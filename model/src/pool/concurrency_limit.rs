@@ -196,12 +196,6 @@ impl Knee {
         self.window.bound = true;
     }
 
-    /// The same for a job that may use only a part of the places. Any change of the limit changes that part, as if all were taken.
-    pub(super) fn bound_in_part(&mut self) {
-        self.window.bound = true;
-        self.window.peak = self.window.peak.max(self.limit);
-    }
-
     /// So many are in flight from now on.
     pub(super) fn in_flight(&mut self, now: Mono, count: usize) {
         let (before, since) = self.flying;

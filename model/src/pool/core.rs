@@ -127,6 +127,9 @@ const SUSPECT_QUOTA_INITIAL: usize = 64;
 pub struct SyncPool<T> {
     pub(super) settings: PoolSettings,
     pub(super) knee: Knee,
+    /// A further limit for sensors. They teach only this one, because they never try the whole of the other.
+    sensor_knee: Knee,
+    sensors_in_flight: usize,
     bucket: TokenBucket,
     chance: u64,
     next_job: NonZeroU64,
@@ -153,6 +156,8 @@ impl<T> SyncPool<T> {
         let settings = settings.clamped();
         Self {
             knee: Knee::new(&settings, now),
+            sensor_knee: Knee::new(&settings, now),
+            sensors_in_flight: 0,
             bucket: TokenBucket::new(settings.packets_per_second, settings.packets_burst, now),
             chance: seed,
             next_job: NonZeroU64::MIN,
@@ -184,6 +189,7 @@ impl<T> SyncPool<T> {
     pub fn configure(&mut self, now: Mono, settings: PoolSettings, out: &mut Vec<Effect<T>>) {
         self.settings = settings.clamped();
         self.knee.configure(&self.settings);
+        self.sensor_knee.configure(&self.settings);
         self.suspect_quota = self.suspect_quota.min(self.settings.suspects_max);
         let (rate, burst) = (
             self.settings.packets_per_second,
@@ -273,7 +279,8 @@ impl<T> SyncPool<T> {
         let key = job.endpoint.bmc;
         self.lates.remove(&(flight.late_at, id));
         self.in_flight[flight.lane as usize] -= 1;
-        self.knee.in_flight(now, self.in_flight[0]);
+        self.sensors_in_flight -= usize::from(job.priority == Priority::Sensors);
+        self.note_in_flight(now);
         self.land_in_block(job.endpoint.block, flight.lane);
         self.learn(now, &job, flight, rtt, outcome);
         self.advance(now, out);

@@ -9,8 +9,6 @@ use crate::ipmi::wire::sensor::NO_RECORD;
 use crate::mark::mark_of;
 use baton_model::machine::{BmcError, LOG_ENTRIES_MAX, LogPart, LogSource};
 
-/// Records of one call. They fit into its 5 s on a slow BMC.
-const RECORDS_MAX: usize = 8;
 /// The ids that mean the first and the last record.
 const FIRST: u16 = 0;
 const LAST: u16 = 0xFFFF;
@@ -19,13 +17,10 @@ impl SensorCall<'_> {
     /// What one source tells.
     pub(super) async fn read_log(&self, source: &LogSource) -> Result<LogPart, BmcError> {
         let mut part = LogPart::default();
-        if let LogSource::Records(mut id) = *source {
-            while id != NO_RECORD && part.entries.len() < RECORDS_MAX {
-                let (record, next) = self.event(id).await?;
-                part.entries.push(entry(&record));
-                id = next;
-            }
-            part.next = (id != NO_RECORD).then_some(LogSource::Records(id));
+        if let LogSource::Record(id) = *source {
+            let (record, next) = self.event(id).await?;
+            part.entries.push(entry(&record, self.controller()));
+            part.next = (next != NO_RECORD).then_some(LogSource::Record(next));
             return Ok(part);
         }
         // It has the number of entries, and the times of the last addition and deletion.
@@ -41,7 +36,7 @@ impl SensorCall<'_> {
         if watch != *source {
             part.changed = Some((total.into(), watch));
             if total > 0 {
-                part.next = Some(LogSource::Records(self.start_of_newest(total).await?));
+                part.next = Some(LogSource::Record(self.start_of_newest(total).await?));
             }
         }
         Ok(part)

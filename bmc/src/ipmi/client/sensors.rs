@@ -1,8 +1,8 @@
-//! Sensors over IPMI: one call fetches one sensor data record, or reads the sensors of a few.
+//! Sensors over IPMI: one call fetches one sensor data record, or reads one sensor.
 
 use super::IpmiClient;
 use crate::ipmi::session::{Job, Reply, refusal::Refusal};
-use crate::ipmi::wire::message::NetFn;
+use crate::ipmi::wire::message::{BMC_ADDRESS, NetFn};
 use crate::ipmi::wire::raw::RawCommand;
 use crate::ipmi::wire::sensor::{
     COMPACT, FULL, GET_READING, GET_RECORD, HEADER_BYTES, NO_RECORD, RECORD_BYTES_MAX, RESERVE,
@@ -40,7 +40,7 @@ impl<'a> SensorCall<'a> {
     /// What one source tells.
     pub(super) async fn read(&self, source: &SensorSource) -> Result<SensorPart, BmcError> {
         let id = match source {
-            SensorSource::Described(records) => return self.readings(records).await,
+            SensorSource::Described(record) => return self.reading(record).await,
             SensorSource::Record(id) => *id,
             SensorSource::All | SensorSource::Resource(_) => 0,
         };
@@ -50,20 +50,24 @@ impl<'a> SensorCall<'a> {
             told => told?,
         };
         let mut part = SensorPart::default();
-        if SensorRecord::decode(&record).is_some() {
-            part.more.push(SensorSource::Described(vec![record.into()]));
+        if SensorRecord::decode(&record, self.controller()).is_some() {
+            part.more.push(SensorSource::Described(record.into()));
         }
         part.more
             .extend((next != NO_RECORD).then_some(SensorSource::Record(next)));
         Ok(part)
     }
 
-    async fn readings(&self, records: &[Box<[u8]>]) -> Result<SensorPart, BmcError> {
+    /// The address of the controller that gets the requests.
+    pub(super) fn controller(&self) -> u8 {
+        self.target
+            .bridge
+            .map_or(BMC_ADDRESS, |bridge| bridge.target.address)
+    }
+
+    async fn reading(&self, record: &[u8]) -> Result<SensorPart, BmcError> {
         let mut part = SensorPart::default();
-        for record in records {
-            let Some(record) = SensorRecord::decode(record) else {
-                continue;
-            };
+        if let Some(record) = SensorRecord::decode(record, self.controller()) {
             let reading = self
                 .ask(job(NetFn::SENSOR, GET_READING, [record.number]))
                 .await;

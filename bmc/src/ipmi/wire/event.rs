@@ -1,7 +1,6 @@
 //! The System Event Log (§31), and what its records (§32) say in words.
 
-use super::message::BMC_ADDRESS;
-use super::sensor::{SPECIFIC, THRESHOLD};
+use super::sensor::{SPECIFIC, THRESHOLD, is_own};
 use crate::mark::mark_of;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health::{self, Critical, Ok as Fine, Warning};
@@ -28,7 +27,7 @@ pub type Record = [u8; 16];
 
 /// What a record says.
 #[must_use]
-pub fn entry(record: &Record) -> LogEntry {
+pub fn entry(record: &Record, controller: u8) -> LogEntry {
     let [_, _, content @ ..] = *record;
     let [layout, t0, t1, t2, t3, sender, lun, _, event @ ..] = content;
     let [_, number, ..] = event;
@@ -44,7 +43,7 @@ pub fn entry(record: &Record) -> LogEntry {
         at: has_time.then(|| WallMs(u64::from(seconds).saturating_mul(1000))),
         severity,
         text: text.into(),
-        sensor: ((layout, sender, lun & 3) == (STANDARD, BMC_ADDRESS, 0)).then_some(number),
+        sensor: (layout == STANDARD && is_own([sender, lun], controller)).then_some(number),
     }
 }
 
@@ -161,11 +160,11 @@ mod tests {
                 [record[2], record[10], record[12]] =
                     [STANDARD, record[10] & 0x2F, record[12] & 0x80 | SPECIFIC];
             }
-            let told = entry(&record);
+            let told = entry(&record, 0x20);
             assert!(told.text.len() < 100 && !told.text.contains(char::is_control));
             assert!(told.severity == Fine || record[12] < 0x80);
             record[0] = chance.random();
-            assert_eq!(entry(&record), told);
+            assert_eq!(entry(&record, 0x20), told);
         }
     }
 }

@@ -24,6 +24,11 @@ pub const THRESHOLD: u8 = 0x01;
 /// The reading type of a sensor whose states are those of its sensor type (table 42-3).
 pub const SPECIFIC: u8 = 0x6F;
 
+/// Whether this owner of a sensor is LUN 0 of `controller`. A blade names itself by its address in the chassis, or as a BMC.
+pub(super) const fn is_own([owner, lun]: [u8; 2], controller: u8) -> bool {
+    (owner == controller || owner == BMC_ADDRESS) && lun & 3 == 0
+}
+
 /// The record of a sensor that baton reads.
 #[derive(Clone, Copy, Debug)]
 pub struct SensorRecord<'a> {
@@ -41,7 +46,7 @@ pub struct SensorRecord<'a> {
 impl<'a> SensorRecord<'a> {
     /// `None` for other records, other kinds of sensors, and sensors of another controller or logical unit.
     #[must_use]
-    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
+    pub fn decode(bytes: &'a [u8], controller: u8) -> Option<Self> {
         let &[
             _,
             _,
@@ -86,7 +91,7 @@ impl<'a> SensorRecord<'a> {
             // HPE's fans have a value and states of their own.
             _ => (unit?.kind(), [0, 0]),
         };
-        (owner == BMC_ADDRESS && lun & 3 == 0).then(|| Self {
+        is_own([owner, lun], controller).then(|| Self {
             bytes,
             number,
             sensor_type,
@@ -169,7 +174,10 @@ mod tests {
             [bytes[3], bytes[5], bytes[6]] = [bytes[3] & 3, BMC_ADDRESS, 0];
             [bytes[21], bytes[23]] = [bytes[21] & 7, bytes[23] & 7];
             let reading: Vec<u8> = (0..bytes[0] & 7).map(|_| chance.random()).collect();
-            if let Some(record) = bytes.get(..length).and_then(SensorRecord::decode) {
+            if let Some(record) = bytes
+                .get(..length)
+                .and_then(|bytes| SensorRecord::decode(bytes, BMC_ADDRESS))
+            {
                 let sensor = record.sensor(&reading);
                 assert!(
                     sensor.name.chars().count() < 32 && !sensor.name.contains(char::is_control)

@@ -3,10 +3,10 @@
 use super::fake::{FakeBmc, json_answer};
 use super::sensors::link;
 use super::server::{Seen, Server, answer};
-use super::{BUDGET, PASSWORD, client, target};
+use super::{BUDGET, Calls as _, PASSWORD, client, target};
 use crate::event_log::walk;
 use baton_model::ids::WallMs;
-use baton_model::machine::{LogPart, LogSource};
+use baton_model::machine::{BmcCommand, LogPart, LogSource};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -107,5 +107,42 @@ async fn the_newest_entries_are_found_and_an_unchanged_log_costs_one_request() {
             assert_eq!(walk(watch.clone(), &ask).await, LogPart::default());
             assert_eq!(requests.load(Relaxed), 1, "{habit:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn neither_an_audit_log_nor_a_substitute_is_cleared() {
+    for (id, status, refusal) in [
+        ("IML", 200, None),
+        ("IML", 403, Some("Logs/IML")),
+        ("IML", 404, Some("Logs/IML")),
+        ("StandardLog", 200, Some("audit log")),
+    ] {
+        let cleared = Arc::new(AtomicUsize::new(0));
+        let (bmc, shared, listed) = (FakeBmc::new(), cleared.clone(), format!("Logs/{id}"));
+        let clear = json!({"#LogService.ClearLog": {"target": "/redfish/v1/Clear"}});
+        let server = Server::plain(move |seen: &Seen| {
+            json_answer(&match seen.path.trim_start_matches("/redfish/v1/") {
+                "Systems/1" => json!({"LogServices": link("Logs")}),
+                "Logs" => json!({"Members": [link(&listed), link("Logs/SEL")]}),
+                path if path == listed && status != 200 => return answer(status, &[], ""),
+                path if path.starts_with("Logs/") => {
+                    json!({"Entries": link("Entries"), "Actions": clear})
+                }
+                "Clear" => {
+                    shared.fetch_add(1, Relaxed);
+                    json!({})
+                }
+                _ => return bmc.answer(seen),
+            })
+        })
+        .await;
+        let target = target(&server.origin, json!({}));
+        let told = client().send(&target, BmcCommand::ClearLog).await;
+        assert_eq!(cleared.load(Relaxed), usize::from(refusal.is_none()));
+        assert!(
+            format!("{told:?}").contains(refusal.unwrap_or("Ok")),
+            "{told:?}"
+        );
     }
 }

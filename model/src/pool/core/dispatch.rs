@@ -21,8 +21,8 @@ impl<T> SyncPool<T> {
             }
             self.start(now, id, class, block, out);
         }
-        if !self.has_spare_room() && !self.eligible[Priority::Sensors.index()].is_empty() {
-            self.knee.bound_in_part();
+        if self.sensors_in_flight >= self.sensor_knee.limit() {
+            self.sensor_knee.bound();
         }
         if !self.has_room(Lane::Healthy, false) && self.waits_for_room() {
             self.knee.bound();
@@ -50,9 +50,16 @@ impl<T> SyncPool<T> {
         found.map(|(class, (id, block))| (class, id, block))
     }
 
-    /// Whether half of the places are free.
+    /// Whether half of the places are free, and sensors are below their own limit.
     const fn has_spare_room(&self) -> bool {
         self.in_flight[0] * 2 < self.knee.limit()
+            && self.sensors_in_flight < self.sensor_knee.limit()
+    }
+
+    pub(super) fn note_in_flight(&mut self, now: Mono) {
+        let others = self.in_flight[0].saturating_sub(self.sensors_in_flight);
+        self.knee.in_flight(now, others);
+        self.sensor_knee.in_flight(now, self.sensors_in_flight);
     }
 
     pub(super) fn has_room(&self, lane: Lane, reserve: bool) -> bool {
@@ -116,6 +123,7 @@ impl<T> SyncPool<T> {
         self.deadlines
             .remove(&(deadline - self.settings.left_min, id));
         self.starts += 1;
+        self.sensors_in_flight += usize::from(class.is_sensors());
         self.in_flight[lane as usize] += 1;
         state.launch(priority, id, now);
         if let Some(found) = self.blocks.get_mut(&block) {
@@ -125,13 +133,14 @@ impl<T> SyncPool<T> {
         self.list_lane(block, lane);
         if lane == Lane::Healthy {
             self.lates.insert((late_at, id));
-            self.knee.in_flight(now, self.in_flight[0]);
+            self.note_in_flight(now);
         }
         out.push(Effect::Start { id, budget });
     }
 
     pub(super) fn advance(&mut self, now: Mono, out: &mut Vec<Effect<T>>) {
         self.knee.advance(now);
+        self.sensor_knee.advance(now);
         while let Some((at, id)) = self.deadlines.first().copied()
             && at <= now
         {
@@ -168,7 +177,7 @@ impl<T> SyncPool<T> {
         self.counters.moved_late += 1;
         self.in_flight[0] -= 1;
         self.in_flight[1] += 1;
-        self.knee.in_flight(now, self.in_flight[0]);
+        self.note_in_flight(now);
         if let Some(found) = self.blocks.get_mut(&block) {
             found.in_flight[0] -= 1;
             found.in_flight[1] += 1;

@@ -34,12 +34,17 @@ impl<T> SyncPool<T> {
             Outcome::Lost => self.counters.lost += 1,
             Outcome::Answered if job.call.is_about_upload() => self.counters.answered += 1,
             // A BMC may be slow or fail at its sensors, and tell the power state as ever.
-            Outcome::Failed(_) if job.priority == Priority::Sensors => self.counters.failed += 1,
+            Outcome::Failed(error) if job.priority == Priority::Sensors => {
+                self.counters.failed += 1;
+                if flight.telling && matches!(error, BmcError::Silent { .. }) {
+                    self.sensor_knee.silent(flight.started);
+                }
+            }
             Outcome::Answered if job.priority == Priority::Sensors => {
                 answered = true;
                 self.counters.answered += 1;
                 state.used_session(now);
-                self.knee.answered(now, flight.started, None);
+                self.sensor_knee.answered(now, flight.started, None);
             }
             Outcome::Failed(BmcError::Refused { .. }) if flight.outdated => {
                 self.counters.auth_refused += 1;

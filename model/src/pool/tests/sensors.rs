@@ -43,23 +43,30 @@ fn sensors_open_no_breaker_and_leave_a_silent_bmc_alone() {
 }
 
 #[test]
-fn the_limit_grows_until_the_sensors_of_slow_bmcs_have_room() {
-    let mut rig = Rig::new(PoolSettings::default());
-    for bmc in 1..5000 {
-        rig.submit(job(rig.now, bmc * 100, Priority::Sensors));
-    }
-    let mut most = 0;
-    for _ in 0..40 {
-        let started = rig.started();
-        most = most.max(started.len());
-        rig.pass(Duration::from_millis(300));
-        for id in started {
-            // `Rig::end` would check all 5,000 each time.
-            rig.pool
-                .finished(rig.now, id, ms(300), Outcome::Answered, &mut rig.out);
+fn sensors_yield_to_a_full_network_and_leave_the_limit_of_power_sync_alone() {
+    for (carried, wanted) in [(1000, 64..=64), (20, 10..=30)] {
+        let (mut rig, error) = (Rig::new(PoolSettings::default()), silent());
+        for bmc in 1..3000 {
+            rig.submit(job(rig.now, bmc * 100, Priority::Sensors));
         }
+        for _ in 0..40 {
+            let started = rig.started();
+            rig.pass(ms(300));
+            for (place, id) in started.into_iter().enumerate() {
+                let outcome = if place < carried {
+                    Outcome::Answered
+                } else {
+                    Outcome::Failed(&error)
+                };
+                // `Rig::end` would check all 3,000 each time.
+                rig.pool
+                    .finished(rig.now, id, ms(300), outcome, &mut rig.out);
+            }
+            assert_eq!(rig.pool.knee.limit(), rig.pool.settings().limit_initial);
+        }
+        let places = rig.started().len();
+        assert!(wanted.contains(&places), "{places}");
     }
-    assert!(most > rig.pool.settings().limit_initial, "{most}");
 }
 
 #[test]

@@ -284,3 +284,33 @@ fn a_chatty_bmc_causes_few_writes_until_its_log_is_cleared() {
         assert_eq!((alarm(&world), world.index), (None, written + writes + 1));
     }
 }
+
+#[test]
+fn a_repeated_entry_hides_no_other() {
+    let mut world = world();
+    world.knobs.sensor_interval = Some(MINUTE);
+    for text in ["AC lost", "ECC error", "AC lost"] {
+        world.hardware.logs(text, Some(WallMs(world.now.0)));
+        world.advance(MINUTE * 25);
+    }
+    assert_eq!(alarm(&world), Some("ECC error"));
+    world.rebuild();
+    world.advance(MINUTE * 300);
+    assert_eq!(world.history().len(), 3);
+}
+
+#[test]
+fn an_old_entry_that_moves_among_the_newest_is_not_new() {
+    let mut world = world();
+    world.knobs.sensor_interval = Some(MINUTE);
+    for _ in 0..40 {
+        world.hardware.logs("DIMM", None);
+    }
+    world.advance(MINUTE * 5);
+    world.hardware.entries.remove(20);
+    world.advance(MINUTE * 5);
+    assert_eq!(
+        (alarm(&world), world.hardware.counts.entries),
+        (None, [0; 3])
+    );
+}
