@@ -34,7 +34,7 @@ def main() -> int:
 
         def stage(what: str, since: float, used: dict[str, tuple[float, float]]) -> None:
             span, now = time.monotonic() - since, cluster.usage()
-            threads = len(os.listdir(f"/proc/{cluster.conductors[0].pid}/task"))
+            threads = len(list(pathlib.Path(f"/proc/{cluster.conductors[0].pid}/task").iterdir()))
             memory = max(rss for _, rss in now.values())
             print(f"{what}: {spent(used, now):.1f} s of CPU in {span:.0f} s, {memory:.0f} MiB, {threads} threads")
 
@@ -44,7 +44,9 @@ def main() -> int:
         ask_all(target="manage")
         until("manageable nodes", lambda: count("manageable") == args.nodes)
         start = time.monotonic(), cluster.usage()
-        ask_all(target="clean", clean_steps=[{"interface": "firmware", "step": "update", "args": {"settings": settings}}])
+        ask_all(
+            target="clean", clean_steps=[{"interface": "firmware", "step": "update", "args": {"settings": settings}}]
+        )
         time.sleep(TASK_S / 2)
         stage(f"starting {args.nodes} updates of {FILE_MIB} MiB", *start)
         running, start = count("cleaning"), (time.monotonic(), cluster.usage())

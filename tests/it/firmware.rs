@@ -178,7 +178,11 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     std::fs::write(&outside, CONTENT).expect("written");
     let good = file(&dev, "bios-9.9.bin", CONTENT);
     for (url, checksum, words) in [
-        (good.clone(), "0".repeat(64), "does not have the checksum"),
+        (
+            file(&dev, "bios-9.8.bin", CONTENT),
+            "0".repeat(64),
+            "does not have the checksum",
+        ),
         (
             format!("file://{}", outside.path().display()),
             SHA1.to_owned(),

@@ -107,6 +107,7 @@ pub(crate) async fn draft<T: Editable>(
         call,
         patch: None,
         before: Map::new(),
+        stored: &|_| None,
         after: given,
     };
     (resource.check)(&mut wish)?;
@@ -261,6 +262,7 @@ fn patched<T: Editable>(
         call,
         patch: Some(patch),
         before,
+        stored: &|name| Some(resource.field(name)?.value(old)),
         after,
     };
     (resource.check)(&mut wish)?;

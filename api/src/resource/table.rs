@@ -52,7 +52,9 @@ pub(crate) struct Wish<'a> {
     pub(crate) patch: Option<&'a Patch>,
     /// The fields in question as they are, secrets included; none for a new item.
     pub(crate) before: Map<String, Value>,
-    /// The same fields as they are to be.
+    /// The stored value of any field, also of one that the patch does not name.
+    pub(crate) stored: &'a dyn Fn(&str) -> Option<Value>,
+    /// The fields in question as they are to be.
     pub(crate) after: Map<String, Value>,
 }
 

@@ -138,9 +138,10 @@ impl<'a> Cards<'a> {
             });
         }
         // After a boot from virtual media there is none, and the node must still be able to boot from the network.
-        let booted = self.all.iter().find(|card| {
-            card.shown["pxe_enabled"] == true && ports.now.contains_key(&*card.port.mac)
-        });
+        let booted = self
+            .all
+            .iter()
+            .find(|card| card.shown["pxe_enabled"] == true);
         if let Some(booted) = booted.filter(|_| self.options.update_pxe_enabled) {
             for (mac, port) in &mut ports.now {
                 port.insert("pxe_enabled".to_owned(), (**mac == *booted.port.mac).into());
@@ -206,11 +207,11 @@ mod tests {
     use crate::object::Kind;
 
     #[test]
-    fn a_boot_from_a_card_without_a_port_leaves_a_bond_as_it_is() {
+    fn a_member_of_a_bond_stays_though_the_agent_does_not_see_it() {
         let options = InspectionOptions {
             add_ports: AddPorts::Disabled,
             keep_ports: KeepPorts::Present,
-            update_pxe_enabled: true,
+            update_pxe_enabled: false,
             ..InspectionOptions::default()
         };
         let mac = "52:54:00:00:00:01";

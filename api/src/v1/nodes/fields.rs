@@ -328,12 +328,13 @@ fn check_stored_command(wish: &Wish<'_>) -> Result<(), ApiError> {
     let [before, after] = [&wish.before, &wish.after]
         .map(|node| node.get("console_interface").and_then(Value::as_str));
     let may_begin = before != after && after.is_none_or(|name| name == console::SSH);
-    let has_command = wish
-        .after
-        .get("driver_info")
-        .is_some_and(|info| !info["redfish_ssh_command"].is_null());
+    let has_command = || {
+        let info = wish.after.get("driver_info").cloned();
+        info.or_else(|| (wish.stored)("driver_info"))
+            .is_some_and(|info| !info["redfish_ssh_command"].is_null())
+    };
     if may_begin
-        && has_command
+        && has_command()
         && wish
             .patch
             .is_some_and(|patch| !patch.gives("driver_info", "redfish_password"))

@@ -71,6 +71,11 @@ pub(super) fn config(
     )
 }
 
+/// The same for any version: the first release refuses to start with interfaces that it does not know.
+pub(super) fn for_any_version(config: &str) -> String {
+    config.replace(r#""redfish-ssh", "redfish-graphical", "#, "")
+}
+
 fn directory(data: &Path, number: u8) -> PathBuf {
     data.join(format!("conductor-{number}"))
 }

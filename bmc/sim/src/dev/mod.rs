@@ -130,7 +130,7 @@ impl DevArgs {
             };
             let mut cluster = Vec::new();
             for number in ports.conductors() {
-                let config = conductors::config(
+                let mut config = conductors::config(
                     &ports,
                     number,
                     self.sync_interval,
@@ -138,6 +138,9 @@ impl DevArgs {
                     &data.path,
                     &images,
                 );
+                if self.program.is_some() {
+                    config = conductors::for_any_version(&config);
+                }
                 let conductor = Conductor::start(&program, number, &data.path, &config)?;
                 say(&conductor.describe());
                 cluster.push(conductor);
