@@ -105,3 +105,20 @@ fn a_call_is_put_off_once_at_most_when_the_leader_dies() {
     assert!(wrong.is_empty(), "{wrong:#?}");
     dev.stop();
 }
+
+#[test]
+fn a_leader_that_loses_its_majority_does_not_flood_the_log() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = Dev::start(1, data.path());
+    let leader = eventually("a leader", || {
+        get(dev.admin(1), "/admin/v1/cluster")?["leader"].as_u64()
+    });
+    for other in dev.conductors().filter(|one| u64::from(*one) != leader) {
+        dev.kill(other);
+    }
+    let warnings = || dev.logs().matches("could not mark the conductor").count();
+    eventually("the warnings", || (warnings() >= 2).then_some(()));
+    #[expect(clippy::disallowed_methods, reason = "nothing is to happen meanwhile")]
+    std::thread::sleep(Duration::from_secs(2));
+    assert_eq!(warnings(), 2);
+}

@@ -15,6 +15,8 @@ use std::sync::Weak;
 
 /// Watches sessions for as long as the member runs; acts only while it leads.
 pub(crate) async fn watch(inner: Weak<Inner>) {
+    // Without a majority each look fails, 40 times a second; the log tells only the first.
+    let mut failed = Vec::new();
     loop {
         let Some(strong) = inner.upgrade() else {
             return;
@@ -33,14 +35,20 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
                 book.take_office(term, former.filter(|former| *former != me));
             }
             let (over, pause) = book.look();
+            let told = std::mem::take(&mut failed);
             for session in over.into_iter().filter(|_| !planted("no-takeover")) {
-                tracing::warn!(
-                    conductor = %session.conductor, incarnation = %session.incarnation,
-                    "a conductor did not renew its session; marking it as down"
-                );
+                let is_news = !told.contains(&session);
+                if is_news {
+                    tracing::warn!(
+                        conductor = %session.conductor, incarnation = %session.incarnation,
+                        "a conductor did not renew its session; marking it as down"
+                    );
+                }
                 if let Err(reason) = declare_down(&strong, term, session).await {
-                    tracing::warn!(conductor = %session.conductor, reason, "could not mark the conductor as down; \
-                        retrying");
+                    failed.push(session);
+                    if is_news {
+                        tracing::warn!(conductor = %session.conductor, reason, "could not mark the conductor as down; retrying");
+                    }
                 }
             }
             pause
