@@ -1,6 +1,7 @@
 //! A runbook as a baseline: differences are found, shown and removed.
 
-use crate::support::{BATON, Client, Dev, eventually, get};
+use crate::browser::Browser;
+use crate::support::{BATON, Client, Dev, eventually, exchange, get};
 use serde_json::json;
 use std::process::Command;
 
@@ -141,5 +142,61 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
     baton("--apply CUSTOM_ODD *", false, &["must be true"]);
     baremetal("runbook set CUSTOM_ODD --owner tenant");
     baton("--apply CUSTOM_ODD *", false, &["no baseline CUSTOM_ODD"]);
+    dev.stop();
+}
+
+#[test]
+fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
+    let data = tempfile::tempdir().expect("a directory");
+    let vendors = ["--redfish=4", "--personality=idrac,ilo,xcc,supermicro"];
+    let dev = Dev::start_with(4, data.path(), &vendors);
+    let mut client = Client::start(&dev, 1);
+    let mut firmware = crate::firmware::update(&dev, &["bios"], "takes_ms=10000");
+    firmware["order"] = 1.into();
+    let steps = json!([firmware, {"interface": "bios", "step": "apply_configuration", "order": 2,
+        "args": {"settings": [{"name": "BootRetry", "value": "Disabled"}]}}]);
+    let (steps, extra) = (
+        format!("--steps={steps}"),
+        r#"--extra=baseline={"bios":"9.9"}"#,
+    );
+    client.run(&["runbook", "create", "--name=CUSTOM_WEB", &steps, extra]);
+    let names: Vec<String> = dev.nodes(1).into_keys().collect();
+    for name in &names {
+        client.run(&["node", "add", "trait", name, "CUSTOM_WEB"]);
+        let pin = format!("/admin/v1/nodes/{name}/pin");
+        eventually("the pin", || {
+            exchange(dev.admin(1), "PUT", &pin, r#"{"conductor": "conductor-2"}"#)
+        });
+    }
+    let mut browser = Browser::start(dev.admin(1));
+    browser.shows(
+        "baselines",
+        "0 matching . 4 differing.*BootRetryEnabledDisabled",
+    );
+
+    let mut apply = Command::new(BATON);
+    apply.args(["baseline", "--apply=CUSTOM_WEB", "*", "--at-once=4"]);
+    apply.arg(format!("--admin=127.0.0.1:{}", dev.admin(1)));
+    let applying = std::thread::spawn(move || apply.output().expect("baton starts"));
+    // A command whose task is not recorded yet would stay in doubt (ADR 33).
+    eventually("the tasks on conductor 2", || {
+        let nodes = get(
+            dev.api(1),
+            "/v1/nodes?fields=conductor,driver_internal_info",
+        )?;
+        let mut nodes = nodes["nodes"].as_array()?.iter();
+        nodes
+            .all(|node| node["conductor"] == "conductor-2" && node.to_string().contains("/Tasks/1"))
+            .then_some(())
+    });
+    dev.kill(2);
+    let applied = applying.join().expect("no panic");
+    assert!(applied.status.success(), "{applied:?}");
+    for name in &names {
+        crate::deploy::reaches(&dev, 1, name, "available");
+        let setting = client.table(&["node", "bios", "setting", "show", name, "BootRetry"]);
+        assert_eq!(setting["value"], "Disabled");
+    }
+    browser.shows("baselines", "4 matching . 0 differing . 0 unknown");
     dev.stop();
 }

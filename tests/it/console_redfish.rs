@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test of real processes")]
 
+use crate::browser::Browser;
 use crate::support::{Client, Dev, Running, eventually, exchange, get, on_path};
 use serde_json::{Value, json};
 use std::fs;
@@ -153,8 +154,11 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
         node.echoes("again");
     }
     dev.kill(2);
+    let mut browser = Browser::start(dev.admin(1));
     for node in &nodes {
-        assert!(node.echoes("taken over").to_string().contains("still here"));
+        let words = format!("{} is taken over", node.name);
+        assert!(node.echoes(&words).to_string().contains("still here"));
+        browser.shows(&format!("node/{}", node.name), &words);
     }
     dev.stop();
 }
@@ -319,6 +323,7 @@ fn a_graphical_console_is_a_link_where_the_bmc_has_a_viewer() {
     let mut client = Client::start(&dev, 1);
     nodes.iter().for_each(|node| node.open("redfish-graphical"));
     dev.kill(2);
+    let mut browser = Browser::start(dev.admin(1));
     for (node, path) in
         nodes
             .iter()
@@ -341,6 +346,11 @@ fn a_graphical_console_is_a_link_where_the_bmc_has_a_viewer() {
             info["problem"].to_string().contains("no GraphicalConsole"),
             path.is_none()
         );
+        let (name, words) = (
+            &node.name,
+            path.map_or("no GraphicalConsole", |_| "its own login"),
+        );
+        browser.shows(&format!("node/{name}"), &format!("{name}.*{words}"));
     }
     dev.stop();
 }

@@ -3,12 +3,12 @@
 mod flows;
 mod transfers;
 
+use crate::browser::Browser;
 use crate::deploy::reaches;
-use crate::support::{Client, Dev, eventually, exchange, get, on_path};
+use crate::support::{Client, Dev, eventually, exchange, get};
 use serde_json::{Value, json};
-use std::io::{Read as _, Write as _};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 /// What each firmware file has in it, and the SHA-1 of that (FIPS 180).
 const CONTENT: &str = "abc";
@@ -32,7 +32,7 @@ fn file(dev: &Dev, name: &str, content: &str) -> String {
 }
 
 /// A step that brings the components to version 9.9 with files of this content.
-fn update(dev: &Dev, components: &[&str], content: &str) -> Value {
+pub(crate) fn update(dev: &Dev, components: &[&str], content: &str) -> Value {
     let setting = |name: &&str| {
         let url = file(
             dev,
@@ -216,42 +216,6 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     dev.stop();
 }
 
-/// A real browser.
-struct Browser(Child);
-
-impl Browser {
-    fn start() -> Self {
-        let tools = on_path(Path::new("keystone-manage")).expect("run scripts/setup");
-        let mut python = Command::new(tools.with_file_name("python3"));
-        python.arg(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/tests/it/page_shows.py"
-        ));
-        Self(
-            python
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .spawn()
-                .expect("Python starts"),
-        )
-    }
-
-    fn shows(&mut self, dev: &Dev, machine: &Machine, pattern: &str) {
-        let (port, name) = (dev.admin(machine.other), &machine.name);
-        let input = self.0.stdin.as_mut().expect("piped");
-        writeln!(input, "http://127.0.0.1:{port}/#/node/{name} {pattern}").expect("it listens");
-        let output = self.0.stdout.as_mut().expect("piped");
-        output.read_exact(&mut [0; "seen\n".len()]).expect(pattern);
-    }
-}
-
-impl Drop for Browser {
-    fn drop(&mut self) {
-        // This closes its input, which ends it.
-        drop(self.0.wait());
-    }
-}
-
 /// Everything for one machine. Its conductor is killed during the task of this number.
 fn walk(vendor: &str, task: u8) {
     let data = tempfile::tempdir().expect("a directory");
@@ -268,31 +232,27 @@ fn walk(vendor: &str, task: u8) {
         "--target-raid-config",
         &target.to_string(),
     ]);
-    let mut browser = Browser::start();
-    browser.shows(&dev, &machine, "nic:11.01.0Baton");
+    let mut browser = Browser::start(dev.admin(machine.other));
+    let view = format!("node/{}", machine.name);
+    browser.shows(&view, "nic:11.01.0Baton");
     machine.clean(&[
         update(&dev, &["bmc", "bios"], "takes_ms=12000"),
         update(&dev, &["nic:1"], CONTENT),
         step("raid", "create_configuration"),
         step("management", "clear_secure_boot_keys"),
     ]);
-    browser.shows(
-        &dev,
-        &machine,
-        r"Updating bmc Running, [1-9]\d? %.*Thenbios",
-    );
+    browser.shows(&view, r"Updating bmc Running, [1-9]\d? %.*Thenbios");
     machine.has_task(&dev, task);
     if task == 2 {
         // Its download is over, so it is not begun anew.
-        browser.shows(&dev, &machine, r"Updating bios Running, [1-9]");
+        browser.shows(&view, r"Updating bios Running, [1-9]");
     }
     dev.kill(machine.owner);
     if task == 1 {
-        browser.shows(&dev, &machine, r"Updating bios Running, \d+ %");
+        browser.shows(&view, r"Updating bios Running, \d+ %");
     }
     browser.shows(
-        &dev,
-        &machine,
+        &view,
         r"bios9\.9.*bmc9\.9.*nic:19\.9.*\(root\)RAID 1100 GiB.*RAID 51920 GiB",
     );
     drop(browser);

@@ -1,5 +1,6 @@
 //! A fan fails: everything that operators look at says so, on every conductor.
 
+use crate::browser::Browser;
 use crate::deploy::reaches;
 use crate::support::{Client, Dev, eventually, exchange, get};
 use std::process::Command;
@@ -131,6 +132,7 @@ fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
 
     dev.kill(2);
     breaks("fan");
+    let mut browser = Browser::start(dev.admin(1));
     for name in &names {
         let entries = log_with(name, 2);
         for (row, part) in ["Fan 2", "DIMM 1"].into_iter().enumerate() {
@@ -142,6 +144,10 @@ fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
             (client.table(&["node", "show", name])["health"] == "Critical").then_some(())
         });
         assert!(baton(&dev, &["nodes", "event=critical"]).contains(name));
+        browser.shows(
+            &format!("node/{name}"),
+            &format!("{name}.*0 RPM.*Fan 2.*DIMM 1"),
+        );
         client.run(&["node", "manage", name]);
         reaches(&dev, 1, name, "manageable");
         let step = r#"[{"interface": "management", "step": "clear_event_log"}]"#;
