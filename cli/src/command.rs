@@ -381,7 +381,7 @@ impl FleetCommand {
                     }
                     let both = Move {
                         ironic: Operator::of_ironic(&ironic)?,
-                        baton: admin.operator()?,
+                        baton: admin.operator()?.waiting_for_locks(),
                         secrets: secrets.unwrap_or_default(),
                         at_once,
                         is_sure: yes,

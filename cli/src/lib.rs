@@ -52,6 +52,8 @@ struct Operator {
     silent: String,
     /// What is said after a refused login.
     needs_login: &'static str,
+    /// How long a request is repeated while its node is locked.
+    lock_wait: Duration,
 }
 
 impl Operator {
@@ -113,6 +115,7 @@ impl Operator {
             client,
             silent,
             needs_login: NEEDS_LOGIN,
+            lock_wait: Duration::ZERO,
         })
     }
 
@@ -122,14 +125,23 @@ impl Operator {
         path: &str,
         body: Option<Value>,
     ) -> Result<Value, ClientError> {
-        let answered = self.client.send(method, path, body).await;
-        let (status, answer) = answered.map_err(ClientError::because(self.silent.clone()))?;
-        if (200..300).contains(&status) {
-            return Ok(answer);
-        }
-        let error = complaint(&answer);
-        let error = error
-            .unwrap_or_else(|| format!("{} answered with {status}: {answer}", self.client.base));
+        let deadline = Instant::now() + self.lock_wait;
+        let (status, error) = loop {
+            let answered = self.client.send(method.clone(), path, body.clone()).await;
+            let (status, answer) = answered.map_err(ClientError::because(self.silent.clone()))?;
+            if (200..300).contains(&status) {
+                return Ok(answer);
+            }
+            let error = complaint(&answer);
+            let error = error.unwrap_or_else(|| {
+                format!("{} answered with {status}: {answer}", self.client.base)
+            });
+            // Other conflicts, such as a name that is taken, do not pass.
+            if status != 409 || !error.contains("is locked by") || Instant::now() >= deadline {
+                break (status, error);
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        };
         let advice = if status == 401 { self.needs_login } else { "" };
         Err(ClientError::new(format!("{error}{advice}")))
     }
@@ -329,29 +341,61 @@ mod tests {
     use super::*;
     use std::io::{BufRead as _, BufReader, Write as _};
 
-    #[tokio::test]
-    async fn a_wait_outlasts_a_conductor_that_restarts() {
+    /// An operator of a server that gives these answers. With the status 0, it hangs up.
+    fn answered(answers: &'static [(u16, &str)]) -> Operator {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || {
-            drop(listener.accept());
-            for status in [503, 200] {
+            for (status, text) in answers {
                 let (mut stream, _) = listener.accept().unwrap();
+                if *status == 0 {
+                    continue;
+                }
                 BufReader::new(&stream)
                     .lines()
                     .map(Result::unwrap)
                     .find(String::is_empty);
+                let length = text.len() + 2;
                 write!(
                     stream,
-                    "HTTP/1.0 {status} \r\ncontent-length: 3\r\n\r\n{status}"
+                    "HTTP/1.0 {status} \r\ncontent-length: {length}\r\n\r\n{text:?}"
                 )
                 .unwrap();
             }
         });
-        let operator = Operator::new(&Config::default(), Some(&address)).unwrap();
+        Operator::new(&Config::default(), Some(&address)).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_wait_outlasts_a_conductor_that_restarts() {
+        let operator = answered(&[(0, ""), (503, "later"), (200, "done")]);
         assert_eq!(
             operator.until("/", SILENCE_MAX, |_| true).await.unwrap(),
-            200
+            "done"
         );
+    }
+
+    #[tokio::test]
+    async fn an_import_waits_for_a_lock_and_for_no_other_conflict() {
+        const LOCKED: (u16, &str) = (409, "Node 1 is locked by host a");
+        let operator = answered(&[LOCKED, (409, "it exists"), LOCKED, (200, "done")]);
+        assert!(
+            operator
+                .get("/")
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("locked")
+        );
+        let operator = operator.waiting_for_locks();
+        assert!(
+            operator
+                .get("/")
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("exists")
+        );
+        assert_eq!(operator.get("/").await.unwrap(), "done");
     }
 }

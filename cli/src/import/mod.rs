@@ -29,6 +29,8 @@ const BEGUN: &str = "being moved to baton";
 const BEFORE: &str = "; before: ";
 /// How long a node may take to leave its present state: BMCs that do not respond are asked several times.
 const LIMIT: Duration = Duration::from_secs(300);
+/// How long a locked node is waited for. Ironic's power sync holds the lock for up to a minute if the BMC is slow.
+const LOCK_WAIT: Duration = Duration::from_secs(90);
 /// How often the remaining time is told.
 const PROGRESS_EVERY: Duration = Duration::from_secs(30);
 
@@ -145,8 +147,15 @@ impl Operator {
         Ok(Self {
             silent: format!("Ironic does not respond at {base}"),
             needs_login: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to a login that this Ironic accepts.",
+            lock_wait: LOCK_WAIT,
             client,
         })
+    }
+
+    /// The work of an interrupted move may still hold a lock.
+    pub(super) const fn waiting_for_locks(mut self) -> Self {
+        self.lock_wait = LOCK_WAIT;
+        self
     }
 
     async fn until_it_rests(&self, node: &str) -> Result<Value, ClientError> {
