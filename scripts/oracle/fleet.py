@@ -13,7 +13,8 @@ from typing import Any
 from both import ask, baton, binary, command, config, ironic, node, run
 
 EACH = 34
-IPMI, REDFISH, CONTROL = 16230, 16443, 16390
+# Below the ports that scripts/oracle/run chooses from.
+IPMI, REDFISH, CONTROL = 15230, 15443, 15390
 # What each machine becomes here.
 TYPES = {
     "ipmi": "ipmi",
