@@ -379,23 +379,10 @@ mod tests {
     async fn an_import_waits_for_a_lock_and_for_no_other_conflict() {
         const LOCKED: (u16, &str) = (409, "Node 1 is locked by host a");
         let operator = answered(&[LOCKED, (409, "it exists"), LOCKED, (200, "done")]);
-        assert!(
-            operator
-                .get("/")
-                .await
-                .unwrap_err()
-                .to_string()
-                .contains("locked")
-        );
+        let refusal = async |operator: &Operator| operator.get("/").await.unwrap_err().to_string();
+        assert!(refusal(&operator).await.contains("locked"));
         let operator = operator.waiting_for_locks();
-        assert!(
-            operator
-                .get("/")
-                .await
-                .unwrap_err()
-                .to_string()
-                .contains("exists")
-        );
+        assert!(refusal(&operator).await.contains("exists"));
         assert_eq!(operator.get("/").await.unwrap(), "done");
     }
 }

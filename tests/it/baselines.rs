@@ -1,7 +1,7 @@
 //! A runbook as a baseline: differences are found, shown and removed.
 
 use crate::browser::Browser;
-use crate::support::{BATON, Client, Dev, eventually, exchange, get};
+use crate::support::{BATON, Client, Dev, eventually, get};
 use serde_json::json;
 use std::process::Command;
 
@@ -163,10 +163,7 @@ fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
     let names: Vec<String> = dev.nodes(1).into_keys().collect();
     for name in &names {
         client.run(&["node", "add", "trait", name, "CUSTOM_WEB"]);
-        let pin = format!("/admin/v1/nodes/{name}/pin");
-        eventually("the pin", || {
-            exchange(dev.admin(1), "PUT", &pin, r#"{"conductor": "conductor-2"}"#)
-        });
+        dev.pin(name, 2);
     }
     let mut browser = Browser::start(dev.admin(1));
     browser.shows(

@@ -126,10 +126,7 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
     let (dev, nodes) = dev(&data, "3", &VENDORS);
     let mut client = Client::start(&dev, 1);
     for node in &nodes {
-        let pin = format!("/admin/v1/nodes/{}/pin", node.name);
-        eventually("the pin", || {
-            exchange(dev.admin(1), "PUT", &pin, r#"{"conductor": "conductor-2"}"#)
-        });
+        dev.pin(&node.name, 2);
         node.open("redfish-ssh");
         let unknown = node
             .has("problem", "is not in redfish_ssh_host_key")

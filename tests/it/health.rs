@@ -94,13 +94,7 @@ fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
         exchange(dev.control(), "PUT", "/v1/faults", &fault).expect("a fault");
     };
     for name in &names {
-        let pin = r#"{"conductor": "conductor-2"}"#;
-        exchange(
-            dev.admin(1),
-            "PUT",
-            &format!("/admin/v1/nodes/{name}/pin"),
-            pin,
-        );
+        dev.pin(name, 2);
         assert_eq!(
             reaches(&dev, 1, name, "available")["conductor"],
             "conductor-2"

@@ -165,6 +165,13 @@ impl Dev {
         rest.split(',').next().unwrap().to_owned()
     }
 
+    /// Gives a node to this conductor.
+    pub(crate) fn pin(&self, name: &str, conductor: u8) {
+        let path = format!("/admin/v1/nodes/{name}/pin");
+        let body = format!(r#"{{"conductor": "conductor-{conductor}"}}"#);
+        eventually("the pin", || exchange(self.admin(1), "PUT", &path, &body));
+    }
+
     /// `kill -9`, and waits until `baton dev` has noticed; the command that starts the conductor again.
     pub(crate) fn kill(&self, conductor: u8) -> String {
         self.end(conductor, "-KILL")
