@@ -30,7 +30,7 @@ pub const FIRST: u32 = 1;
 
 /// The highest level that a [`Since`] or a rule of `apply` in these sources names, next versions aside. The first addition after a
 /// release raises it.
-const OWN: u32 = 2;
+const OWN: u32 = 3;
 
 /// The level that the feature `next-version` stands for.
 pub const NEXT: u32 = OWN + 1;
