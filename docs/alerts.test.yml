@@ -18,28 +18,28 @@ tests:
       - {eval_time: 1m, alertname: BatonTwoClusters}
       - eval_time: 2m
         alertname: BatonTwoClusters
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "Two clusters may command the same machines. `baton status` names the other one; stop it.", runbook: docs/runbooks/lose-quorum-and-recover.md}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "Two clusters may command the same machines. `baton status` names the other one; stop it.", runbook: docs/how-to/lose-quorum-and-recover.md}}]
       - {eval_time: 2m, alertname: BatonManyPowerCorrections}
       - {eval_time: 1m, alertname: BatonClusterWithoutLeader}
       - eval_time: 4m
         alertname: BatonClusterWithoutLeader
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "The baton cluster has no leader, so nothing can be changed.", runbook: docs/runbooks/lose-quorum-and-recover.md}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "The baton cluster has no leader, so nothing can be changed.", runbook: docs/how-to/lose-quorum-and-recover.md}}]
       - {eval_time: 3m, alertname: BatonConductorDown}
       - eval_time: 7m
         alertname: BatonConductorDown
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "1 conductors are down. Others manage their nodes.", runbook: docs/runbooks/replace-a-dead-conductor.md}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "1 conductors are down. Others manage their nodes.", runbook: docs/how-to/replace-a-dead-conductor.md}}]
       - eval_time: 8m
         alertname: BatonNodesWithoutConductor
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "4 nodes have no conductor. Check the conductor group and the driver of each node.", runbook: docs/runbooks/replace-a-dead-conductor.md}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "4 nodes have no conductor. Check the conductor group and the driver of each node.", runbook: docs/how-to/replace-a-dead-conductor.md}}]
       - eval_time: 12m
         alertname: BatonStalePowerStates
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "3 nodes have an old power state.", runbook: docs/power-sync.md}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "3 nodes have an old power state.", runbook: docs/explanation/power-sync.md}}]
       - eval_time: 12m
         alertname: BatonManyBmcsFail
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "40 BMCs do not respond or refuse the login. Look for a common cause: network, password, firmware.", runbook: docs/bad-bmcs.md}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "40 BMCs do not respond or refuse the login. Look for a common cause: network, password, firmware.", runbook: docs/reference/bad-bmcs.md}}]
       - eval_time: 8m
         alertname: BatonNovaNotInformed
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Nova has not received power events for more than five minutes.", runbook: docs/compute-events.md}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Nova has not received power events for more than five minutes.", runbook: docs/explanation/compute-events.md}}]
   # All conductors are gone, or Prometheus does not reach them.
   - interval: 1m
     input_series:
@@ -49,7 +49,7 @@ tests:
       - {eval_time: 1m, alertname: BatonSilent}
       - eval_time: 12m
         alertname: BatonSilent
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "No conductor answers Prometheus. Nothing is known of the machines.", runbook: docs/runbooks/lose-quorum-and-recover.md}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "No conductor answers Prometheus. Nothing is known of the machines.", runbook: docs/how-to/lose-quorum-and-recover.md}}]
   # Each conductor counts all nodes. A warning, or a part that is bad for one power sync, raises no alert.
   - interval: 1m
     input_series:
@@ -60,7 +60,7 @@ tests:
       - {eval_time: 7m, alertname: BatonHardwareCritical}
       - eval_time: 10m
         alertname: BatonHardwareCritical
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "2 machines report critical hardware. `baton status` names them.", runbook: docs/health.md}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "2 machines report critical hardware. `baton status` names them.", runbook: docs/how-to/health.md}}]
   # What runs out, and work that fails.
   - interval: 1m
     input_series:
@@ -72,15 +72,15 @@ tests:
       - {eval_time: 4m, alertname: BatonCertificateExpires}
       - eval_time: 6m
         alertname: BatonCertificateExpires
-        exp_alerts: [{exp_labels: {severity: warning, instance: c1}, exp_annotations: {summary: "A certificate of this conductor expires within 30 days. Replace it, and restart the conductor.", runbook: docs/runbooks/create-a-cluster.md}}]
+        exp_alerts: [{exp_labels: {severity: warning, instance: c1}, exp_annotations: {summary: "A certificate of this conductor expires within 30 days. Replace it, and restart the conductor.", runbook: docs/how-to/create-a-cluster.md}}]
       - {eval_time: 12m, alertname: BatonDiskFills}
       - eval_time: 20m
         alertname: BatonDiskFills
-        exp_alerts: [{exp_labels: {severity: critical, instance: c1}, exp_annotations: {summary: "The disk of this conductor has less than 1.5 GiB free. The conductor stops when it cannot write.", runbook: docs/capacity.md}}]
+        exp_alerts: [{exp_labels: {severity: critical, instance: c1}, exp_annotations: {summary: "The disk of this conductor has less than 1.5 GiB free. The conductor stops when it cannot write.", runbook: docs/reference/capacity.md}}]
       - {eval_time: 19m, alertname: BatonCleaningsFail}
       - eval_time: 35m
         alertname: BatonCleaningsFail
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "7 more nodes than half an hour ago could not be cleaned or inspected.", runbook: docs/deployment.md}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "7 more nodes than half an hour ago could not be cleaned or inspected.", runbook: docs/how-to/deployment.md}}]
       - eval_time: 35m
         alertname: BatonDeploymentsFail
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "7 more nodes than half an hour ago are in the state `deploy failed`.", runbook: docs/deployment.md}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "7 more nodes than half an hour ago are in the state `deploy failed`.", runbook: docs/how-to/deployment.md}}]

@@ -8,86 +8,86 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The baton cluster has no leader, so nothing can be changed.
-          runbook: docs/runbooks/lose-quorum-and-recover.md
+          runbook: docs/how-to/lose-quorum-and-recover.md
       - alert: BatonTwoClusters
         expr: max(baton_cluster_has_intruder) > 0
         labels: {severity: critical}
         annotations:
           summary: Two clusters may command the same machines. `baton status` names the other one; stop it.
-          runbook: docs/runbooks/lose-quorum-and-recover.md
+          runbook: docs/how-to/lose-quorum-and-recover.md
       - alert: BatonSilent
         expr: absent(baton_cluster_has_leader)
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: No conductor answers Prometheus. Nothing is known of the machines.
-          runbook: docs/runbooks/lose-quorum-and-recover.md
+          runbook: docs/how-to/lose-quorum-and-recover.md
       - alert: BatonConductorDown
         expr: max(baton_conductors{status="down"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} conductors are down. Others manage their nodes."
-          runbook: docs/runbooks/replace-a-dead-conductor.md
+          runbook: docs/how-to/replace-a-dead-conductor.md
       - alert: BatonNodesWithoutConductor
         expr: max(baton_nodes_without_conductor) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} nodes have no conductor. Check the conductor group and the driver of each node."
-          runbook: docs/runbooks/replace-a-dead-conductor.md
+          runbook: docs/how-to/replace-a-dead-conductor.md
       - alert: BatonStalePowerStates
         expr: sum(baton_power_state_stale_nodes) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} nodes have an old power state."
-          runbook: docs/power-sync.md
+          runbook: docs/explanation/power-sync.md
       - alert: BatonManyPowerCorrections
         expr: sum(increase(baton_power_corrections_total[10m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "Power sync has switched {{ $value | printf \"%.0f\" }} machines in 10 minutes. Something else switches them: another cluster, an Ironic, or the power of a rack."
-          runbook: docs/power-sync.md
+          runbook: docs/explanation/power-sync.md
       - alert: BatonManyBmcsFail
         expr: max(baton_nodes_with_fault{fault="power failure"}) > 10
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} BMCs do not respond or refuse the login. Look for a common cause: network, password, firmware."
-          runbook: docs/bad-bmcs.md
+          runbook: docs/reference/bad-bmcs.md
       - alert: BatonHardwareCritical
         expr: max(baton_nodes_unhealthy{health="Critical"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} machines report critical hardware. `baton status` names them."
-          runbook: docs/health.md
+          runbook: docs/how-to/health.md
       - alert: BatonDeploymentsFail
         expr: max(delta(baton_nodes{provision_state="deploy failed"}[30m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | printf \"%.0f\" }} more nodes than half an hour ago are in the state `deploy failed`."
-          runbook: docs/deployment.md
+          runbook: docs/how-to/deployment.md
       - alert: BatonCleaningsFail
         expr: max(delta(baton_nodes{provision_state=~"clean failed|inspect failed"}[30m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | printf \"%.0f\" }} more nodes than half an hour ago could not be cleaned or inspected."
-          runbook: docs/deployment.md
+          runbook: docs/how-to/deployment.md
       - alert: BatonNovaNotInformed
         expr: max(baton_compute_oldest_event_age_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Nova has not received power events for more than five minutes.
-          runbook: docs/compute-events.md
+          runbook: docs/explanation/compute-events.md
       - alert: BatonCertificateExpires
         expr: baton_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: A certificate of this conductor expires within 30 days. Replace it, and restart the conductor.
-          runbook: docs/runbooks/create-a-cluster.md
+          runbook: docs/how-to/create-a-cluster.md
       # The image store alone leaves 2 GiB free.
       - alert: BatonDiskFills
         expr: baton_disk_available_bytes < 1.5 * 2^30
@@ -95,4 +95,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of this conductor has less than 1.5 GiB free. The conductor stops when it cannot write.
-          runbook: docs/capacity.md
+          runbook: docs/reference/capacity.md

@@ -8,44 +8,44 @@ plugins: [search]
 validation: {links: {not_found: info, unrecognized_links: info}}
 exclude_docs: "alerts.test.yml"
 nav:
-  - Ten minutes: index.md
+  - Ten minutes: tutorial/first-steps.md
   - Install:
-      - runbooks/create-a-cluster.md
-      - from-ironic.md
-      - capacity.md
+      - how-to/create-a-cluster.md
+      - how-to/from-ironic.md
+      - reference/capacity.md
   - Configure:
-      - configuration.md
-      - authentication.md
-      - deployment.md
-      - networks.md
-      - switches.md
-      - volumes.md
-      - images.md
-      - object-stores.md
-      - vendors.md
+      - reference/configuration.md
+      - how-to/authentication.md
+      - how-to/deployment.md
+      - how-to/networks.md
+      - how-to/switches.md
+      - how-to/volumes.md
+      - how-to/images.md
+      - how-to/object-stores.md
+      - reference/vendors.md
   - Operate:
-      - admin-api.md
-      - power-sync.md
-      - bad-bmcs.md
-      - takeover.md
-      - compute-events.md
-      - notifications.md
-      - compatibility.md
-      - stability.md
+      - reference/admin-api.md
+      - explanation/power-sync.md
+      - reference/bad-bmcs.md
+      - explanation/takeover.md
+      - explanation/compute-events.md
+      - how-to/notifications.md
+      - reference/compatibility.md
+      - reference/stability.md
   - Runbooks:
-      - runbooks/upgrade.md
-      - runbooks/replace-a-dead-conductor.md
-      - runbooks/lose-quorum-and-recover.md
-      - runbooks/overruled.md
-      - runbooks/break-a-lock.md
+      - how-to/upgrade.md
+      - how-to/replace-a-dead-conductor.md
+      - how-to/lose-quorum-and-recover.md
+      - how-to/overruled.md
+      - how-to/break-a-lock.md
   - Errors:
-      - errors/CFG-101.md
-      - errors/CFG-102.md
-      - errors/CFG-103.md
-      - errors/CFG-104.md
-      - errors/CFG-105.md
-      - errors/CFG-106.md
-      - errors/CFG-201.md
+      - reference/errors/CFG-101.md
+      - reference/errors/CFG-102.md
+      - reference/errors/CFG-103.md
+      - reference/errors/CFG-104.md
+      - reference/errors/CFG-105.md
+      - reference/errors/CFG-106.md
+      - reference/errors/CFG-201.md
   - Develop:
       - develop/bmc-sim.md
       - develop/chaos.md

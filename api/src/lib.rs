@@ -18,7 +18,7 @@
 //!
 //! The wire contract (statuses, texts, shapes, gates by microversion) is Ironic's; where Ironic is known to be wrong
 //! the safe behaviour is implemented instead and noted beside the code. `v1::routes` is the one table of endpoints, from
-//! which the router, the gates, the policy names and `docs/compatibility.md` all come.
+//! which the router, the gates, the policy names and `docs/reference/compatibility.md` all come.
 
 mod admin;
 mod audit;

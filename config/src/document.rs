@@ -1,4 +1,4 @@
-//! The documentation that is generated from the option table: `config/baton.sample.toml` and `docs/configuration.md`.
+//! The documentation that is generated from the option table: `config/baton.sample.toml` and `docs/reference/configuration.md`.
 //!
 //! `cargo run -p baton-xtask -- docs` writes both. A test of this crate fails if they do not match the table.
 
@@ -39,7 +39,7 @@ pub fn sample() -> String {
     out
 }
 
-/// `docs/configuration.md`.
+/// `docs/reference/configuration.md`.
 #[must_use]
 pub fn reference() -> String {
     let mut out = String::from(

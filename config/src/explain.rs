@@ -1,8 +1,8 @@
-//! The pages of `docs/errors`, compiled in, so that `baton explain` needs no file at hand.
+//! The pages of `docs/reference/errors`, compiled in, so that `baton explain` needs no file at hand.
 
 macro_rules! pages {
     ($($code:literal)*) => {
-        &[$(($code, include_str!(concat!("../../docs/errors/", $code, ".md")))),*]
+        &[$(($code, include_str!(concat!("../../docs/reference/errors/", $code, ".md")))),*]
     };
 }
 
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn every_page_is_there_and_titled_with_its_code() {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/errors");
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/errors");
         let files = std::fs::read_dir(folder).unwrap();
         let mut codes: Vec<String> = files
             .map(|file| file.unwrap().file_name().into_string().unwrap())

@@ -1,7 +1,7 @@
 //! Configuration: one typed section per component, read from a TOML file and the environment.
 //!
 //! The option table is in `sections/`, one file per section. An option is one line with its description, type, default and
-//! bounds. The checks, `baton config show`, the sample file, `docs/configuration.md` and the decision whether an option can
+//! bounds. The checks, `baton config show`, the sample file, `docs/reference/configuration.md` and the decision whether an option can
 //! change without a restart are all derived from this table. Options have the same names and sections as in Ironic. baton
 //! refuses options of Ironic that it does not support, and says what to use instead ([`ironic`]).
 //!

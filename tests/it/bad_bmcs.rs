@@ -1,5 +1,5 @@
 //! Bad BMCs through the whole: a running cluster, nodes that its API made, and what an operator reads in `last_error`.
-//! The rows of the first table of `docs/bad-bmcs.md` are read from there, those of the second are played one by one.
+//! The rows of the first table of `docs/reference/bad-bmcs.md` are read from there, those of the second are played one by one.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -11,7 +11,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-const TABLE: &str = include_str!("../../docs/bad-bmcs.md");
+const TABLE: &str = include_str!("../../docs/reference/bad-bmcs.md");
 /// Machines that speak IPMI, and that speak Redfish: those of the table, and those of [`Bench::play_the_rest`].
 const IPMI: u32 = 11;
 const REDFISH: u32 = 16;
@@ -166,7 +166,9 @@ impl Bench {
                     &json!({"kind": "wrong-state", "reports": "unknown"}),
                 );
             }
-            other => panic!("docs/bad-bmcs.md has the case `{other}`, which this test cannot play"),
+            other => panic!(
+                "docs/reference/bad-bmcs.md has the case `{other}`, which this test cannot play"
+            ),
         }
         node
     }

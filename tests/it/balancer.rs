@@ -8,7 +8,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command};
 
-const RUNBOOK: &str = include_str!("../../docs/runbooks/create-a-cluster.md");
+const RUNBOOK: &str = include_str!("../../docs/how-to/create-a-cluster.md");
 
 struct Ended(Child);
 

@@ -4,9 +4,9 @@ use crate::reload::rewrite;
 use crate::support::{Client, Dev, eventually};
 use std::process::Command;
 
-/// The recipe, as `docs/runbooks/break-a-lock.md` has it.
+/// The recipe, as `docs/how-to/break-a-lock.md` has it.
 fn recipe() -> &'static str {
-    let page = include_str!("../../docs/runbooks/break-a-lock.md");
+    let page = include_str!("../../docs/how-to/break-a-lock.md");
     let from = page.find("grep -E '").expect("the page has it") + "grep -E '".len();
     let rest = &page[from..];
     &rest[..rest.find('\'').expect("it ends")]

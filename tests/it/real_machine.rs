@@ -1,5 +1,5 @@
 //! The real ironic-python-agent in a virtual machine cleans it, writes an operating system to its disk, and that system answers:
-//! with a BIOS and virtual media, and with UEFI and iPXE, by the dnsmasq configuration in `docs/deployment.md`. The same system also boots
+//! with a BIOS and virtual media, and with UEFI and iPXE, by the dnsmasq configuration in `docs/how-to/deployment.md`. The same system also boots
 //! from a volume of a real iSCSI target.
 //!
 //! `tests/machine/build` makes the parts from packages. The virtual machine is the chassis of a simulated Redfish BMC.
@@ -227,7 +227,7 @@ impl Lab {
 
 /// The DHCP configuration that operators are told to use.
 fn dnsmasq_recipe(root: &Path) -> String {
-    let guide = std::fs::read_to_string(root.join("docs/deployment.md")).unwrap();
+    let guide = std::fs::read_to_string(root.join("docs/how-to/deployment.md")).unwrap();
     let blocks = guide.split("```text\n").skip(1);
     let blocks = blocks.filter_map(|rest| rest.split("```").next());
     let mut recipes = blocks.filter(|block| block.contains("dhcp-boot"));

@@ -1,6 +1,6 @@
 //! The one table of endpoints: method, path, policy, gate by microversion, how much of it is there, and the handler.
 //!
-//! The router is built from it; each request's policy and gate are looked up in it; `docs/compatibility.md` is printed
+//! The router is built from it; each request's policy and gate are looked up in it; `docs/reference/compatibility.md` is printed
 //! from it, and a test compares the two.
 
 use super::allocations::{self, ALLOCATIONS};
@@ -409,7 +409,7 @@ pub(crate) fn routes() -> Routes {
             Full, agent::continue_inspection)
 }
 
-/// `docs/compatibility.md`: every endpoint with its state.
+/// `docs/reference/compatibility.md`: every endpoint with its state.
 #[must_use]
 pub fn compatibility() -> String {
     let rows = routes().rows;

@@ -446,7 +446,7 @@ async fn the_document_for_people_has_each_path_of_the_one_for_tools() {
     let world = World::new();
     let api = admin(&world);
     let paths = get(&api, "/admin/v1/openapi.json").await["paths"].clone();
-    let page = include_str!("../../../docs/admin-api.md");
+    let page = include_str!("../../../docs/reference/admin-api.md");
     let paths = paths.as_object().expect("an object");
     assert!(paths.len() > 25, "{}", paths.len());
     for (path, methods) in paths {
@@ -457,7 +457,10 @@ async fn the_document_for_people_has_each_path_of_the_one_for_tools() {
                 let rest = line.strip_prefix(&begin);
                 rest.is_some_and(|rest| rest.starts_with(['`', '?']) && rest.contains(purpose))
             });
-            assert!(found, "docs/admin-api.md lacks `{begin}` | {purpose}");
+            assert!(
+                found,
+                "docs/reference/admin-api.md lacks `{begin}` | {purpose}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `docs/compatibility.md` tells the truth.
+//! `docs/reference/compatibility.md` tells the truth.
 
 use crate::world::World;
 use axum::http::Method;
@@ -6,7 +6,7 @@ use std::path::Path;
 
 #[test]
 fn the_compatibility_page_is_what_the_route_table_prints() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/compatibility.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/compatibility.md");
     let printed = baton_api::compatibility();
     if std::env::vars_os().any(|(key, _)| key == "UPDATE_DOCS") {
         std::fs::write(&path, &printed).expect("docs can be written");
@@ -14,7 +14,7 @@ fn the_compatibility_page_is_what_the_route_table_prints() {
     let kept = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         kept == printed,
-        "docs/compatibility.md is not what the route table prints; run this test with UPDATE_DOCS=1"
+        "docs/reference/compatibility.md is not what the route table prints; run this test with UPDATE_DOCS=1"
     );
 }
 

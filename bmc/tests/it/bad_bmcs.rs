@@ -1,4 +1,4 @@
-//! Every row of the first table of `docs/bad-bmcs.md`: the BMC is played, and its words are those that the table promises.
+//! Every row of the first table of `docs/reference/bad-bmcs.md`: the BMC is played, and its words are those that the table promises.
 
 use crate::ipmi_sim::client;
 use baton_bmc::ipmi::IpmiClient;
@@ -19,7 +19,7 @@ use uuid::Uuid;
 const BUDGET: Duration = Duration::from_secs(20);
 /// Enough for several sends, and all that a silent BMC costs here.
 const SHORT: Duration = Duration::from_millis(1200);
-const TABLE: &str = include_str!("../../../docs/bad-bmcs.md");
+const TABLE: &str = include_str!("../../../docs/reference/bad-bmcs.md");
 
 /// What is wrong in a row: with the BMC, or with what the node knows of it.
 enum Wrong {
@@ -47,7 +47,9 @@ fn wrong(case: &str) -> Wrong {
         "does not know the state" => Wrong::Bmc(Fault::WrongState {
             reports: Claim::Unknown,
         }),
-        other => panic!("docs/bad-bmcs.md has the case `{other}`, which this test cannot play"),
+        other => {
+            panic!("docs/reference/bad-bmcs.md has the case `{other}`, which this test cannot play")
+        }
     }
 }
 

@@ -23,8 +23,8 @@ fn the_sample_file_is_that_of_the_table() {
 #[test]
 fn the_reference_is_that_of_the_table() {
     assert!(
-        in_repository("docs/configuration.md") == document::reference(),
-        "docs/configuration.md {REFRESH}"
+        in_repository("docs/reference/configuration.md") == document::reference(),
+        "docs/reference/configuration.md {REFRESH}"
     );
 }
 
@@ -80,7 +80,7 @@ fn every_default_is_what_its_line_says_and_within_its_bounds() {
 /// A runbook is copied as it stands, so what it shows must start and must be safe.
 #[test]
 fn the_runbook_shows_a_configuration_that_authenticates_and_encrypts() {
-    let runbook = in_repository("docs/runbooks/create-a-cluster.md");
+    let runbook = in_repository("docs/how-to/create-a-cluster.md");
     let block = runbook
         .split("```toml")
         .nth(1)

@@ -20,7 +20,9 @@ fn events_of_the_log_stay() {
         .chain(after("_LOG: &str = \"", "target"))
         .collect();
     assert!(today.len() > 2, "{today:?}");
-    let page = tree.get("docs/stability.md").expect("the page for users");
+    let page = tree
+        .get("docs/reference/stability.md")
+        .expect("the page for users");
     let untold = today.iter().filter(|line| {
         let name = line.split(' ').next_back().unwrap_or_default();
         !page.contains(&format!("`{name}`"))
@@ -28,7 +30,7 @@ fn events_of_the_log_stay() {
     assert_eq!(
         untold.collect::<Vec<_>>(),
         Vec::<&String>::new(),
-        "docs/stability.md lacks them"
+        "docs/reference/stability.md lacks them"
     );
     kept::keep("log-events.txt", &today, |line| today.contains(line));
 }

@@ -7,7 +7,10 @@ use std::path::Path;
 pub(crate) fn write(root: &Path) -> anyhow::Result<Vec<&'static str>> {
     let files = [
         ("config/baton.sample.toml", baton_config::document::sample()),
-        ("docs/configuration.md", baton_config::document::reference()),
+        (
+            "docs/reference/configuration.md",
+            baton_config::document::reference(),
+        ),
     ];
     let mut written = Vec::new();
     for (path, text) in files {

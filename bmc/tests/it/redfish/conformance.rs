@@ -46,7 +46,7 @@ async fn the_simulated_bmcs_follow_the_standard() {
     }
 }
 
-const MANUAL: &str = include_str!("../../../../docs/vendors.md");
+const MANUAL: &str = include_str!("../../../../docs/reference/vendors.md");
 
 #[test]
 fn every_simulated_firmware_that_goes_its_own_way_is_in_the_manual() {

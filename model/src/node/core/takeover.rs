@@ -28,7 +28,7 @@ mod tests {
     /// The page for operators says what the table does, state by state.
     #[test]
     fn the_page_says_what_the_table_does() {
-        let page = include_str!("../../../../docs/takeover.md");
+        let page = include_str!("../../../../docs/explanation/takeover.md");
         for state in ProvisionState::ALL {
             let answer = match state.at_takeover() {
                 Takeover::Keep => "nothing was going on".to_owned(),
@@ -42,7 +42,8 @@ mod tests {
             let row = page
                 .lines()
                 .find(|line| line.starts_with(&format!("| `{state}` |")));
-            let row = row.unwrap_or_else(|| panic!("docs/takeover.md has no row for {state}"));
+            let row = row
+                .unwrap_or_else(|| panic!("docs/explanation/takeover.md has no row for {state}"));
             let last = row.trim_end_matches(" |").rsplit("| ").next();
             let told = last.unwrap_or_default();
             assert!(told.starts_with(&answer), "{state}: {told}, not {answer}");

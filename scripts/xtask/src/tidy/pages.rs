@@ -1,10 +1,10 @@
-//! Every error code has a page under `docs/errors`, and every page a code.
+//! Every error code has a page under `docs/reference/errors`, and every page a code.
 
 use super::Finding;
 use super::tree::Tree;
 use std::collections::BTreeMap;
 
-const FOLDER: &str = "docs/errors";
+const FOLDER: &str = "docs/reference/errors";
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let codes = codes(tree);
@@ -76,16 +76,19 @@ mod tests {
         );
         let tree = Tree::of(&[
             ("a.rs", source),
-            ("docs/errors/X-1.md", "# X-1\n\n## Cause\n\n## Check\n"),
-            ("docs/errors/X-3.md", ""),
+            (
+                "docs/reference/errors/X-1.md",
+                "# X-1\n\n## Cause\n\n## Check\n",
+            ),
+            ("docs/reference/errors/X-3.md", ""),
         ]);
         let found: Vec<_> = check(&tree).iter().map(ToString::to_string).collect();
         assert_eq!(
             found,
             [
-                "a.rs:2: `X-2` has no page: write docs/errors/X-2.md",
-                "docs/errors/X-3.md: no code of this name is left in the sources",
-                "docs/errors/X-1.md: the heading `## Remedy` is missing",
+                "a.rs:2: `X-2` has no page: write docs/reference/errors/X-2.md",
+                "docs/reference/errors/X-3.md: no code of this name is left in the sources",
+                "docs/reference/errors/X-1.md: the heading `## Remedy` is missing",
             ]
         );
     }
