@@ -41,6 +41,10 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
     // From any member, and everything that was acknowledged is in it.
     let follower = founders.leader().await % 3 + 1;
     let backup = backup_of(founders.get(follower)).await;
+    // The leader writes entries of its own at any time: it raises the feature level soon after the
+    // start, and each election adds one. So the index of the backup is only known within a range.
+    founders.get(1).linearizable().await.unwrap();
+    let indexes = last.0..=*founders.get(1).applied().borrow();
     let mut old: Vec<NodeRecord> = {
         let state = founders.get(1).state();
         let state = state.read();
@@ -66,9 +70,14 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
     .unwrap();
     assert_eq!(restored.of, old_id);
     assert_ne!(restored.cluster, old_id);
-    assert_eq!((restored.nodes, restored.index), (41, last));
+    assert_eq!(restored.nodes, 41);
     assert!(
-        restored.conductor.0 > last.0,
+        indexes.contains(&restored.index.0),
+        "{:?} is not in {indexes:?}",
+        restored.index
+    );
+    assert!(
+        restored.conductor.0 > restored.index.0,
         "the id of an old conductor was given again"
     );
     let twice = Cluster::restore(

@@ -73,8 +73,7 @@ async fn every_member_takes_proposals_and_sees_them() {
         assert!(has(reader, n), "a linearizable read sees change {n}");
     }
     for (id, sink) in &founders.sinks {
-        // Each proposal touches its conductor and the reply slot of its proposer.
-        let seen = || (sink.changes.load(Ordering::Relaxed) >= 18).then_some(());
+        let seen = || (sink.conductor_changes.load(Ordering::Relaxed) >= 9).then_some(());
         eventually(&format!("every change told to member {id}"), seen).await;
     }
     founders.stop_all().await;
@@ -134,23 +133,33 @@ async fn without_a_majority_a_proposal_fails_and_is_never_called_safe_once_sent(
     let disks = std::array::from_fn::<_, 3, _>(|_| MemDisk::default());
     let mut founders = Founders::start(3, memory(&disks), Compaction::default()).await;
     founders.get(1).propose(change(1)).await.unwrap();
-    let leader = founders.leader().await;
-    for id in (1..=3).filter(|id| *id != leader) {
-        founders.stop(id).await;
+    // A leader that has already noticed the loss of its majority sends nothing, and may say so.
+    // That is rare and proves nothing, so such a round is repeated.
+    for n in 2..=5 {
+        let leader = founders.leader().await;
+        let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
+        for id in followers {
+            founders.stop(id).await;
+        }
+        let lonely = founders.get(leader).clone();
+        let read = tokio::time::timeout(Duration::from_secs(2), lonely.linearizable());
+        let (outcome, read) = tokio::join!(lonely.propose(change(n)), read);
+        assert!(!matches!(read, Ok(Ok(()))), "a read without a quorum");
+        let error = outcome.unwrap_err();
+
+        // Of two members the one with the longer log leads, and commits what is in its log.
+        founders.restart(followers[0]).await.unwrap();
+        lonely.propose(change(100 + n)).await.unwrap();
+        if has(&lonely, n) {
+            assert!(
+                matches!(error, ProposeError::Unknown { .. }),
+                "it was applied after {error:?}"
+            );
+            return founders.stop_all().await;
+        }
+        founders.restart(followers[1]).await.unwrap();
     }
-    let lonely = founders.get(leader);
-    let read = tokio::time::timeout(Duration::from_secs(2), lonely.linearizable()).await;
-    assert!(!matches!(read, Ok(Ok(()))), "a read without a quorum");
-    let outcome = lonely.propose(change(2)).await;
-    assert!(matches!(
-        outcome,
-        Err(ProposeError::Unknown { .. } | ProposeError::Unavailable { .. })
-    ));
-    for id in (1..=3).filter(|id| *id != leader) {
-        founders.restart(id).await.unwrap();
-    }
-    founders.get(1).propose(change(3)).await.unwrap();
-    founders.stop_all().await;
+    panic!("no proposal reached the log of the leader");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -340,13 +349,16 @@ async fn many_proposals_at_once_are_each_applied_once() {
         );
     }
     for (id, sink) in &founders.sinks {
-        // Each proposal touches its conductor and the reply slot of its proposer, once.
-        let seen = || (sink.changes.load(Ordering::Relaxed) >= 1200).then_some(());
+        let seen = || (sink.conductor_changes.load(Ordering::Relaxed) >= 600).then_some(());
         eventually(&format!("every change told to member {id}"), seen).await;
     }
     let sinks = founders.sinks.clone();
     founders.stop_all().await;
     for (id, sink) in sinks {
-        assert_eq!(sink.changes.load(Ordering::Relaxed), 1200, "member {id}");
+        assert_eq!(
+            sink.conductor_changes.load(Ordering::Relaxed),
+            600,
+            "member {id}"
+        );
     }
 }

@@ -75,8 +75,9 @@ async fn a_renewed_session_lives_and_a_silent_one_is_declared_down() {
     let founders = founders().await;
     founders.leader().await;
     let (one, two) = (founders.get(1), founders.get(2));
-    let (alive, silent) = (begin(one).await, begin(two).await);
+    let alive = begin(one).await;
     let renewing = keep_renewing(one, alive);
+    let silent = begin(two).await;
     eventually("the silent conductor to be declared down", || {
         (status(one, silent.conductor) == Some(ConductorStatus::Down)).then_some(())
     })
@@ -144,21 +145,16 @@ async fn a_member_that_watches_no_sessions_any_more_has_to_exit() {
 async fn after_the_leader_is_gone_its_session_ends_and_renewed_ones_go_on() {
     let mut founders = founders().await;
     let leader = founders.leader().await;
-    let mut sessions = Vec::new();
-    for id in 1..=3 {
-        sessions.push(begin(founders.get(id)).await);
+    // Renewed from the start: stopping the leader may take longer than a session lasts.
+    let (mut survivors, mut renewing) = (Vec::new(), Vec::new());
+    for id in (1..=3).filter(|id| *id != leader) {
+        let session = begin(founders.get(id)).await;
+        renewing.push(keep_renewing(founders.get(id), session));
+        survivors.push(session);
     }
+    begin(founders.get(leader)).await;
     founders.stop(leader).await;
-    let survivors: Vec<Session> = sessions
-        .iter()
-        .copied()
-        .filter(|session| session.conductor.0 != leader)
-        .collect();
     let witness = founders.get(survivors[0].conductor.0).clone();
-    let renewing: Vec<_> = survivors
-        .iter()
-        .map(|session| keep_renewing(founders.get(session.conductor.0), *session))
-        .collect();
     eventually("the former leader to be declared down", || {
         (status(&witness, ConductorId(leader)) == Some(ConductorStatus::Down)).then_some(())
     })

@@ -1,7 +1,7 @@
 //! Whatever stands in a file or a variable: an answer, never a panic.
 
 use crate::{env, parse};
-use baton_config::{Config, Environment, Raw};
+use baton_config::{Config, Environment, Raw, Spec};
 use proptest::prelude::*;
 
 /// A value of some kind, mostly of the wrong one.
@@ -18,12 +18,43 @@ fn value() -> impl Strategy<Value = String> {
 }
 
 /// Any option, by its place in the table.
-fn option() -> impl Strategy<Value = (&'static str, &'static str)> {
-    let options: Vec<_> = Config::default()
-        .specs()
-        .map(|spec| (spec.section, spec.key))
-        .collect();
-    prop::sample::select(options)
+fn option() -> impl Strategy<Value = Spec> {
+    prop::sample::select(Config::default().specs().cloned().collect::<Vec<_>>())
+}
+
+/// Sets one option. The value is refused with its place in the file, or `show` prints it so that it
+/// reads back the same. A secret is printed as `***`. Returns whether the value was accepted.
+fn check_value(spec: &Spec, value: &str) -> bool {
+    let (section, key) = (spec.section, spec.key);
+    let text = format!("[{section}]\n{key} = {value}\n");
+    match parse(&text) {
+        Ok(config) if spec.secret => {
+            let shown = config.show();
+            assert!(shown.contains(&format!("\n{key} = \"***\"")), "{text}");
+        }
+        Ok(config) => {
+            let again = parse(&config.show()).expect("what is shown can be read");
+            assert_eq!(again.get(section, key), config.get(section, key), "{text}");
+        }
+        Err(errors) => {
+            for problem in &errors.problems {
+                assert!(problem.to_string().starts_with("baton.toml:"), "{problem}");
+            }
+            return false;
+        }
+    }
+    true
+}
+
+/// A random sample misses most options, so a new one would first be tried by some later seed.
+#[test]
+fn every_option_shows_a_text_again_or_hides_it_or_refuses_it() {
+    let text = r#""rabbit://user:s3cret@broker""#;
+    let mut hidden = 0;
+    for spec in Config::default().specs() {
+        hidden += usize::from(check_value(spec, text) && spec.secret);
+    }
+    assert!(hidden > 0, "no secret option accepted the text");
 }
 
 proptest! {
@@ -34,21 +65,13 @@ proptest! {
     }
 
     #[test]
-    fn any_value_of_any_option_is_taken_and_shown_again_or_refused((section, key) in option(), value in value()) {
-        let text = format!("[{section}]\n{key} = {value}\n");
-        match parse(&text) {
-            Ok(config) if !["password", "token", "application_credential_secret"].contains(&key) => {
-                let again = parse(&config.show()).expect("what is shown can be read");
-                prop_assert_eq!(again.get(section, key), config.get(section, key));
-            }
-            Ok(config) => prop_assert!(config.show().contains("***")),
-            Err(errors) => prop_assert!(errors.problems.iter().all(|problem| problem.to_string().starts_with("baton.toml:"))),
-        }
+    fn any_value_of_any_option_is_taken_and_shown_again_or_refused(spec in option(), value in value()) {
+        check_value(&spec, &value);
     }
 
     #[test]
-    fn any_variable_of_any_option_is_answered((section, key) in option(), value in "\\PC{0,40}") {
-        let name = format!("BATON__{}__{}", section.to_uppercase(), key.to_uppercase());
+    fn any_variable_of_any_option_is_answered(spec in option(), value in "\\PC{0,40}") {
+        let name = spec.variable();
         drop(Config::parse("baton.toml", "", &env(&[(&name, &value)])));
         let name = format!("BATON__{value}");
         drop(Config::parse("baton.toml", "", &Environment::from_pairs([(name, value)])));

@@ -64,14 +64,19 @@ pub(crate) fn env(seed: u64) -> Env {
 /// Counts what it is told.
 #[derive(Default)]
 pub(crate) struct Counts {
-    pub(crate) changes: AtomicU64,
+    /// Changes of conductor records, which is what [`change`] proposes. Other changes are not
+    /// counted, because the leader makes some of its own at any time.
+    pub(crate) conductor_changes: AtomicU64,
     pub(crate) resets: AtomicU64,
 }
 
 impl ChangeSink for Counts {
     fn applied(&self, _: LogIndex, changes: &[Change]) {
-        self.changes
-            .fetch_add(changes.len() as u64, Ordering::Relaxed);
+        let counted = changes
+            .iter()
+            .filter(|change| matches!(change, Change::Conductor(_)));
+        self.conductor_changes
+            .fetch_add(counted.count() as u64, Ordering::Relaxed);
     }
     fn reset(&self, _: LogIndex) {
         self.resets.fetch_add(1, Ordering::Relaxed);
