@@ -8,45 +8,101 @@ plugins: [search]
 validation: {links: {not_found: info, unrecognized_links: info}}
 exclude_docs: "alerts.test.yml"
 nav:
-  - Ten minutes: tutorial/first-steps.md
-  - Install:
-      - how-to/create-a-cluster.md
-      - how-to/from-ironic.md
-      - reference/capacity.md
-  - Configure:
+  - Start: index.md
+  - Tutorial:
+      - tutorial/first-steps.md
+  - How-to guides:
+      - how-to/troubleshooting.md
+      - Set up a cluster:
+          - how-to/create-a-cluster.md
+          - how-to/authentication.md
+          - how-to/conductor-groups.md
+          - how-to/from-ironic.md
+      - Add machines:
+          - how-to/enroll.md
+          - how-to/adopt.md
+          - how-to/inspection.md
+      - Deploy machines:
+          - how-to/deployment.md
+          - how-to/images.md
+          - how-to/networks.md
+          - how-to/switches.md
+          - how-to/volumes.md
+      - Maintain hardware:
+          - how-to/firmware.md
+          - how-to/raid.md
+          - how-to/baselines.md
+          - how-to/health.md
+          - how-to/console.md
+      - Connect services:
+          - how-to/nova.md
+          - how-to/notifications.md
+          - how-to/object-stores.md
+      - Maintain the cluster:
+          - how-to/upgrade.md
+          - how-to/backup.md
+          - how-to/replace-a-dead-conductor.md
+          - how-to/lose-quorum-and-recover.md
+          - how-to/overruled.md
+          - how-to/break-a-lock.md
+  - Reference:
+      - reference/command-line.md
       - reference/configuration.md
-      - how-to/authentication.md
-      - how-to/deployment.md
-      - how-to/networks.md
-      - how-to/switches.md
-      - how-to/volumes.md
-      - how-to/images.md
-      - how-to/object-stores.md
-      - reference/vendors.md
-  - Operate:
-      - reference/admin-api.md
-      - explanation/power-sync.md
+      - reference/driver-info.md
+      - reference/provision-states.md
+      - reference/metrics.md
       - reference/bad-bmcs.md
+      - reference/vendors.md
+      - reference/capacity.md
+      - reference/compatibility.md
+      - reference/admin-api.md
+      - reference/stability.md
+      - Configuration errors:
+          - reference/errors/CFG-101.md
+          - reference/errors/CFG-102.md
+          - reference/errors/CFG-103.md
+          - reference/errors/CFG-104.md
+          - reference/errors/CFG-105.md
+          - reference/errors/CFG-106.md
+          - reference/errors/CFG-201.md
+  - Explanation:
+      - explanation/power-sync.md
       - explanation/takeover.md
       - explanation/compute-events.md
-      - how-to/notifications.md
-      - reference/compatibility.md
-      - reference/stability.md
-  - Runbooks:
-      - how-to/upgrade.md
-      - how-to/replace-a-dead-conductor.md
-      - how-to/lose-quorum-and-recover.md
-      - how-to/overruled.md
-      - how-to/break-a-lock.md
-  - Errors:
-      - reference/errors/CFG-101.md
-      - reference/errors/CFG-102.md
-      - reference/errors/CFG-103.md
-      - reference/errors/CFG-104.md
-      - reference/errors/CFG-105.md
-      - reference/errors/CFG-106.md
-      - reference/errors/CFG-201.md
-  - Develop:
+  - Development:
       - develop/bmc-sim.md
       - develop/chaos.md
       - develop/bench.md
+      - Decisions:
+          - adr/0001-decisions-in-a-crate-without-io.md
+          - adr/0002-openraft-and-sled.md
+          - adr/0003-refuse-writes-of-former-owners.md
+          - adr/0004-edits-on-any-conductor.md
+          - adr/0005-two-reads-before-power-sync-acts.md
+          - adr/0006-one-pool-for-all-bmc-calls.md
+          - adr/0007-no-lint-against-wildcard-patterns.md
+          - adr/0008-many-proposals-in-one-log-entry.md
+          - adr/0009-one-power-event-per-instance.md
+          - adr/0010-end-the-bmc-session-of-a-former-owner.md
+          - adr/0011-simulate-the-cluster-in-one-thread.md
+          - adr/0012-identify-members-by-disk-and-host-name.md
+          - adr/0013-hand-over-power-events.md
+          - adr/0014-share-refused-bmc-logins.md
+          - adr/0015-session-timeout-of-500-ms.md
+          - adr/0016-refuse-a-second-process.md
+          - adr/0017-no-lto-and-no-jemalloc.md
+          - adr/0019-limit-by-littles-law.md
+          - adr/0021-replace-a-store-only-with-a-majority.md
+          - adr/0022-feature-levels.md
+          - adr/0023-one-login-per-repair.md
+          - adr/0024-deployment-without-decisions.md
+          - adr/0025-keep-the-lock-while-a-machine-waits.md
+          - adr/0026-check-each-token-with-itself.md
+          - adr/0027-write-each-value-for-the-oldest-version-that-can-read-it.md
+          - adr/0028-former-names-stay.md
+          - adr/0029-neutron-remembers-its-ports.md
+          - adr/0030-set-switch-ports-with-openconfig-over-restconf.md
+          - adr/0031-the-proposer-sends-notifications.md
+          - adr/0032-config-drives-as-signed-urls.md
+          - adr/0033-send-each-job-of-a-bmc-once.md
+          - adr/0034-keep-console-output-in-the-memory-of-two-conductors.md
