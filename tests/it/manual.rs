@@ -1,0 +1,217 @@
+//! Runs the commands that the manual shows, and compares its tables with the code.
+
+#![expect(clippy::expect_used, reason = "helpers of tests")]
+
+use crate::support::{BATON, Dev, eventually, exchange, get};
+use baton_model::node::provision::{MOVES, ProvisionState, Verb};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+
+/// Addresses of the manual. A command that still has one would reach a host outside the test.
+const EXAMPLE_ADDRESSES: [&str; 4] = ["192.0.2.", ".example", ":6385", ":6390"];
+
+/// A command in a `console` block.
+struct Example {
+    command: String,
+    /// The lines below the command, in which `...` stands for any text.
+    output: Vec<String>,
+}
+
+impl Example {
+    fn all(page: &str) -> Vec<Self> {
+        let blocks = page.split("```console\n").skip(1);
+        let blocks = blocks.filter_map(|rest| rest.split("```").next());
+        let mut examples: Vec<Self> = Vec::new();
+        for line in blocks.flat_map(str::lines).map(str::trim) {
+            match (line.strip_prefix("$ "), examples.last_mut()) {
+                (Some(command), _) => examples.push(Self {
+                    command: command.to_owned(),
+                    output: Vec::new(),
+                }),
+                (None, Some(last)) if last.command.ends_with('\\') => {
+                    last.command.pop();
+                    last.command.push_str(line);
+                }
+                (None, Some(last)) if !line.is_empty() => last.output.push(line.to_owned()),
+                (None, _) => {}
+            }
+        }
+        examples
+    }
+
+    /// Whether each line of the expected output matches a line of `printed`.
+    fn matches(&self, printed: &str) -> bool {
+        self.output.iter().all(|pattern| {
+            printed.lines().any(|line| {
+                let mut parts = pattern.split("...").map(str::trim);
+                let rest = parts.try_fold(line, |rest, part| Some(rest.split_once(part)?.1));
+                rest.is_some()
+            })
+        })
+    }
+}
+
+/// The reader's terminal, connected to the cluster of a test.
+struct Terminal {
+    /// The `export` commands so far. Each command runs in a new shell, after these.
+    exports: Vec<String>,
+    /// Example values of the page, and those of this cluster.
+    values: Vec<(&'static str, String)>,
+}
+
+impl Terminal {
+    fn new(dev: &Dev, values: Vec<(&'static str, String)>) -> Self {
+        let (root, admin) = (env!("CARGO_MANIFEST_DIR"), dev.admin(1));
+        let export =
+            format!("export PATH='{root}/.venv/bin':$PATH BATON__ADMIN__LISTEN=127.0.0.1:{admin}");
+        let exports = vec![export];
+        Self { exports, values }
+    }
+
+    /// Runs a command. One whose output is shown only reads, and is repeated until it matches.
+    fn run(&mut self, example: &Example) {
+        let mut command = example.command.clone();
+        for (shown, real) in &self.values {
+            command = command.replace(shown, real);
+        }
+        for address in EXAMPLE_ADDRESSES {
+            assert!(!command.contains(address), "no value for `{command}`");
+        }
+        if command.starts_with("export ") {
+            self.exports.push(command);
+            return;
+        }
+        let script = format!("{}\n{command} 2>&1", self.exports.join("\n"));
+        let what = format!("`{command}` to print {:?}", example.output);
+        let status = eventually(&what, || {
+            let output = Command::new("bash").args(["-c", &script]).output();
+            let output = output.expect("bash runs");
+            let printed = String::from_utf8_lossy(&output.stdout);
+            eprintln!("$ {command}\n{printed}");
+            example.matches(&printed).then_some(output.status)
+        });
+        // `baton doctor` exits with 1 if it finds a fault.
+        let finds_fault = example.output.iter().any(|line| line.starts_with("WRONG"));
+        assert_eq!(status.code(), Some(finds_fault.into()), "`{command}`");
+    }
+}
+
+fn page(name: &str) -> String {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    std::fs::read_to_string(docs.join(name)).expect("the page exists")
+}
+
+/// The directory of the `baton` under test.
+fn program_directory() -> String {
+    let directory = Path::new(BATON).parent().expect("a directory");
+    format!("'{}'", directory.display())
+}
+
+#[test]
+fn the_commands_of_the_tutorial_work() {
+    let examples = Example::all(&page("tutorial/first-steps.md"));
+    let (start, examples) = examples.split_first().expect("commands");
+    assert_eq!(
+        start.command,
+        "cargo run -- dev --data-dir /tmp/baton-tutorial"
+    );
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start(60, data.path());
+    let process = dev.line("conductor 2    process ");
+    let pid = process.split_whitespace().nth(3).expect("a process id");
+    let values = vec![
+        ("$PWD/target/debug", program_directory()),
+        (":6385", format!(":{}", dev.api(1))),
+        (":6390", format!(":{}", dev.control())),
+        ("PID", pid.replace(',', "")),
+        ("/tmp/baton-tutorial", data.path().display().to_string()),
+    ];
+    let mut terminal = Terminal::new(&dev, values);
+    for example in examples {
+        terminal.run(example);
+    }
+
+    dev.line("conductor 2 ended");
+    let nodes = dev.nodes(1);
+    assert_eq!(nodes["sim-00045"]["provision_state"], "active");
+    assert!(
+        nodes
+            .values()
+            .all(|node| node["power_state"] == "power off")
+    );
+    // On by request, off by the plug, on by power sync, and off by the last command.
+    assert_eq!(dev.machine("sim-00007")["edges"], 4);
+    dev.stop();
+}
+
+#[test]
+fn the_guides_enroll_two_machines_and_adopt_one_without_a_command_to_it() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start_with(2, data.path(), &["--conductors", "1"]);
+    dev.baremetal_quiet(1, &["node", "delete", "sim-00000", "sim-00001"]);
+    let (power, on) = ("/v1/machines/1/power", r#"{"state": "on"}"#);
+    exchange(dev.control(), "PUT", power, on).expect("the machine is switched on");
+
+    let address = |machine: &str, protocol: &str| {
+        let address = dev.machine(machine)[protocol].as_str().map(str::to_owned);
+        address.expect("an address")
+    };
+    let ipmi = address("sim-00000", "ipmi");
+    let (host, port) = ipmi.split_once(':').expect("host and port");
+    let ca = data.path().join("bmc-ca.pem");
+    let values = vec![
+        ("192.0.2.7", host.to_owned()),
+        ("ipmi_port=623", format!("ipmi_port={port}")),
+        ("https://192.0.2.8", address("sim-00001", "redfish")),
+        ("PASSWORD", "password".to_owned()),
+        ("/etc/baton/bmc-ca.pem", ca.display().to_string()),
+    ];
+    let mut terminal = Terminal::new(&dev, values);
+    terminal.exports.push(format!(
+        "export PATH={}:$PATH OS_AUTH_TYPE=none OS_ENDPOINT=http://127.0.0.1:{}",
+        program_directory(),
+        dev.api(1)
+    ));
+    for name in ["how-to/enroll.md", "how-to/adopt.md"] {
+        for example in Example::all(&page(name)) {
+            terminal.run(&example);
+        }
+    }
+
+    let nodes = dev.nodes(1);
+    assert_eq!(nodes["rack1-07"]["provision_state"], "available");
+    assert_eq!(nodes["rack1-08"]["provision_state"], "active");
+    assert_eq!(nodes["rack1-08"]["protected"], true);
+    let adopted = get(dev.control(), "/v1/machines/1").expect("the simulator responds");
+    assert_eq!(adopted["power"], "on");
+    assert_eq!(adopted["commands"], 0);
+    dev.stop();
+}
+
+#[test]
+fn the_reference_lists_the_verbs_of_each_provision_state() {
+    let page = page("reference/provision-states.md");
+    let (_, table) = page
+        .split_once("| state | meaning | verbs |")
+        .expect("the table");
+    let command = |verb: Verb| match verb {
+        Verb::Done | Verb::Fail | Verb::Wait | Verb::Resume | Verb::Hold => None,
+        Verb::Delete => Some("undeploy"),
+        verb => Some(verb.as_str()),
+    };
+    for state in ProvisionState::ALL {
+        let name = format!("| `{state}` |");
+        if state.is_working() {
+            assert!(page.contains(&format!("`{state}`")), "{state} is missing");
+            continue;
+        }
+        let row = table.lines().find(|line| line.starts_with(&name));
+        let verbs = row.and_then(|row| row.split('|').nth(3));
+        let verbs = verbs.unwrap_or_else(|| panic!("{state} has no row"));
+        let listed: BTreeSet<_> = verbs.split('`').skip(1).step_by(2).collect();
+        let moves = MOVES.iter().filter(|(from, ..)| *from == state);
+        let accepted: BTreeSet<_> = moves.filter_map(|(_, verb, _)| command(*verb)).collect();
+        assert_eq!(listed, accepted, "{state}");
+    }
+}
