@@ -1,10 +1,21 @@
 //! What released versions have stored opens whole, and shows the same: in a cluster of three, and from a backup.
 
 use crate::rack::{Conductor, Place};
-use crate::support::{Dev, eventually};
+use crate::reload::rewrite;
+use crate::support::eventually;
 use serde_json::Value;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// Each file of expected responses, with the script that prints the current ones.
+const SCRIPTS: [(&str, &str); 2] = [
+    ("expected.json", "records.py"),
+    ("machines.json", "machines.py"),
+];
+
+/// The one version that stored nothing for `machines.json`.
+const FIRST_RELEASE: &str = "c7da276";
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -14,47 +25,67 @@ fn folder() -> PathBuf {
 fn versions() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder()).expect("a folder");
     let paths = entries.map(|entry| entry.expect("an entry").path());
-    let found: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
+    let is_version = |path: &PathBuf| path.is_dir() && !path.ends_with("__pycache__");
+    let found: Vec<PathBuf> = paths.filter(is_version).collect();
     assert!(!found.is_empty());
     found
 }
 
-/// Where the simulated BMCs are is another matter in each run.
-fn forget_places(records: &mut Value) {
-    for node in records["nodes"].as_array_mut().expect("a list") {
-        let info = node["driver_info"].as_object_mut().expect("an object");
-        info.retain(|name, _| {
-            !["ipmi_port", "redfish_address", "redfish_verify_ca"].contains(&name.as_str())
-        });
-    }
+/// A conductor that manages the stored nodes and changes none: power sync is off.
+fn conductor(host: &str, place: Place, dir: &Path, cluster_options: &str) -> Conductor {
+    let conductor = Conductor::new(host, place, dir, cluster_options);
+    rewrite(
+        &conductor.config(),
+        r#"["fake-hardware"]"#,
+        r#"["fake-hardware", "ipmi", "redfish"]"#,
+    );
+    rewrite(
+        &conductor.config(),
+        "sync_power_state_interval = 60",
+        "sync_power_state_interval = 0\npower_failure_recovery_interval = 0",
+    );
+    conductor
 }
 
-/// All records, as the API shows them.
-fn records(api: u16) -> Value {
+fn run_script(script: &str, api: u16) -> Value {
     let shown = Command::new("python3")
-        .arg(folder().join("records.py"))
+        .arg("-B")
+        .arg(folder().join(script))
         .arg(format!("http://127.0.0.1:{api}"))
         .output()
         .expect("python3 is missing: run scripts/setup");
     let error = String::from_utf8_lossy(&shown.stderr);
-    assert!(shown.status.success(), "{error}");
+    assert!(shown.status.success(), "{script}: {error}");
     serde_json::from_slice(&shown.stdout).expect("JSON")
 }
 
-fn check(version: &Path, api: u16) {
-    let expected = std::fs::read(version.join("expected.json")).expect("readable");
-    let mut expected: Value = serde_json::from_slice(&expected).expect("JSON");
-    let mut shown = records(api);
-    forget_places(&mut expected);
-    forget_places(&mut shown);
-    let kinds = expected.as_object().expect("an object");
-    for (kind, records) in kinds {
-        assert_eq!(shown[kind], *records, "{kind} of {}", version.display());
+fn check(version: &Path, conductor: &Conductor) {
+    eventually("the conductor to respond", || conductor.nodes());
+    for (file, script) in SCRIPTS {
+        if file == "machines.json" && version.ends_with(FIRST_RELEASE) {
+            continue;
+        }
+        let expected = std::fs::read(version.join(file)).expect("readable");
+        let expected: Value = serde_json::from_slice(&expected).expect("JSON");
+        let shown = run_script(script, conductor.place.port);
+        for (kind, records) in expected.as_object().expect("an object") {
+            assert_eq!(shown[kind], *records, "{kind} of {}", version.display());
+        }
     }
 }
 
 #[test]
 fn a_cluster_of_three_opens_what_released_versions_have_stored() {
+    // Members find each other where they were.
+    let places = [17_385, 17_395, 17_405].map(|port| Place {
+        ip: Ipv4Addr::LOCALHOST.into(),
+        port,
+        namespace: None,
+    });
+    let peers: Vec<String> = (1..)
+        .zip(&places)
+        .map(|(id, place)| format!("{id}@{}", place.peer()))
+        .collect();
     for version in versions() {
         let data = tempfile::tempdir().expect("a directory");
         let unpacked = Command::new("tar")
@@ -64,12 +95,18 @@ fn a_cluster_of_three_opens_what_released_versions_have_stored() {
             .arg(data.path())
             .status();
         assert!(unpacked.expect("tar runs").success());
-        // Members find each other where they were.
-        let dev = Dev::start_with(8, data.path(), &["--api-port", "17385"]);
-        for conductor in dev.conductors() {
-            check(&version, dev.api(conductor));
+        let mut conductors = Vec::new();
+        for (id, place) in (1..).zip(&places) {
+            let host = format!("conductor-{id}");
+            let member = format!("conductor_id = {id}\npeers = {peers:?}");
+            let mut one = conductor(&host, place.clone(), &data.path().join(&host), &member);
+            one.start();
+            conductors.push(one);
         }
-        dev.stop();
+        for one in &conductors {
+            check(&version, one);
+        }
+        conductors.iter_mut().for_each(Conductor::stop);
     }
 }
 
@@ -77,12 +114,11 @@ fn a_cluster_of_three_opens_what_released_versions_have_stored() {
 fn a_backup_of_a_released_version_is_restored_whole() {
     for version in versions() {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut conductor = Conductor::new("c1", Place::loopback(), dir.path(), "");
+        let mut restored = conductor("c1", Place::loopback(), dir.path(), "");
         let backup = version.join("backup.baton");
-        conductor.cluster_ok(&["restore", &backup.display().to_string()]);
-        conductor.start();
-        eventually("the restored conductor", || conductor.nodes());
-        check(&version, conductor.place.port);
-        conductor.stop();
+        restored.cluster_ok(&["restore", &backup.display().to_string()]);
+        restored.start();
+        check(&version, &restored);
+        restored.stop();
     }
 }

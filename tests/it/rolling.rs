@@ -3,6 +3,8 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
+mod work;
+
 use crate::support::{BATON, Dev, eventually};
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -11,6 +13,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+/// The version that `scripts/released` builds by default.
+const LAST_RELEASE: &str = "011b929";
 
 /// Clients at work, each with machines of its own.
 const CLIENTS: usize = 4;
@@ -130,18 +135,29 @@ fn replace(dev: &mut Dev, conductor: u8, program: &Path, sent: &AtomicU32) {
     });
 }
 
-/// The last released version, which `scripts/released` builds.
-fn released() -> PathBuf {
-    let built = Path::new(BATON).with_file_name("../released");
-    let versions = std::fs::read_dir(&built).expect("run scripts/released first");
-    let mut programs = versions.map(|entry| entry.expect("an entry").path().join("baton"));
-    programs.next().expect("run scripts/released first")
+/// The program of a released version, which `scripts/released` builds.
+fn released(version: &str) -> PathBuf {
+    let program = Path::new(BATON).with_file_name(format!("../released/{version}/baton"));
+    assert!(
+        program.exists(),
+        "{version} is not built: run `scripts/released`, or `scripts/released nightly` for all"
+    );
+    program
 }
 
 #[test]
 fn a_rolling_upgrade_and_the_way_back_under_load_are_uneventful() {
+    upgrade_under_load(LAST_RELEASE);
+}
+
+#[test]
+fn a_direct_upgrade_from_the_first_release_is_uneventful() {
+    upgrade_under_load("c7da276");
+}
+
+fn upgrade_under_load(version: &str) {
     let data = tempfile::tempdir().expect("a directory");
-    let old = released();
+    let old = released(version);
     let program = old.display().to_string();
     let mut dev = Dev::start_with(12, data.path(), &["--program", &program]);
     let ports: Vec<u16> = (1..=3).map(|conductor| dev.api(conductor)).collect();

@@ -51,10 +51,11 @@ PASSING = {
 
 
 class Api:
-    """The API at an address, with the newest microversion of the first released version."""
+    """The API at an address; by default with the newest microversion of the first released version."""
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, version: str = "1.109") -> None:
         self.url = url
+        self.version = version
 
     def ask(self, method: str, path: str, body: object = None) -> Any:
         request = urllib.request.Request(
@@ -63,7 +64,7 @@ class Api:
             data=None if body is None else json.dumps(body).encode(),
             headers={
                 "Content-Type": "application/json",
-                "X-OpenStack-Ironic-API-Version": "1.109",
+                "X-OpenStack-Ironic-API-Version": self.version,
             },
         )
         try:
@@ -73,11 +74,12 @@ class Api:
             sys.exit(f"{method} {path}: {error.code} {error.read().decode()[:300]}")
         return json.loads(text) if text else None
 
-    def walk(self, name: str, verb: str, state: str) -> None:
+    def walk(self, name: str, verb: str, state: str, **arguments: object) -> None:
         """Moves a node into another provision state and waits for it."""
-        self.ask("PUT", f"/v1/nodes/{name}/states/provision", {"target": verb})
+        self.ask("PUT", f"/v1/nodes/{name}/states/provision", {"target": verb, **arguments})
         for _ in range(600):
-            if self.ask("GET", f"/v1/nodes/{name}")["provision_state"] == state:
+            node = self.ask("GET", f"/v1/nodes/{name}")
+            if node["provision_state"] == state and not node["target_provision_state"]:
                 return
             time.sleep(0.1)
         sys.exit(f"{name} did not become {state}")
@@ -91,6 +93,8 @@ def show(api: Api) -> dict[str, Any]:
         rows = next(answer[key] for key in answer if isinstance(answer[key], list) and key != "links")
         kept = [{key: row[key] for key in row if key not in PASSING} for row in rows]
         shown[kind] = sorted(kept, key=lambda row: row["uuid"])
+    names = [node["name"] for node in shown["nodes"]]
+    shown["history"] = {name: len(api.ask("GET", f"/v1/nodes/{name}/history")["history"]) for name in names}
     return shown
 
 
