@@ -24,7 +24,7 @@ fn group_of(dev: &Dev, conductor: u8) -> Option<String> {
 #[test]
 fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start(6, data.path());
+    let dev = Dev::start_with(6, data.path(), &["--sync-interval", "2"]);
     let file = data.path().join("conductor-1/baton.toml");
     let log = || {
         let text = std::fs::read_to_string(data.path().join("conductor-1/baton.log"));
@@ -32,7 +32,20 @@ fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
     };
     assert_eq!(group_of(&dev, 1).as_deref(), Some(""));
 
-    // The group and an interval are live: the cluster hears of the one, the schedules of the other.
+    // An interval is live: each node plans its next read with the new one.
+    for conductor in dev.conductors() {
+        let (from, to) = ("state_interval = 2\n", "state_interval = 86400\n");
+        rewrite(&dev.config(conductor), from, to);
+        dev.signal(conductor, "-HUP");
+    }
+    for number in 0..6 {
+        eventually("the next read to be hours away", || {
+            let node = get(dev.admin(1), &format!("/admin/v1/nodes/sim-{number:05}"))?;
+            (node["live"]["next_sync_in_ms"].as_u64()? > 7_200_000).then_some(())
+        });
+    }
+
+    // So are the group, which the cluster hears of, and the level of the log.
     rewrite(
         &file,
         "[conductor]\n",
