@@ -12,20 +12,26 @@ use baton_compute_sim::ComputeSimArgs;
 use baton_config::tls::CertificateError;
 use baton_config::{Config, ConfigErrors, Environment, FromIronic, document, explain, from_ironic};
 use baton_deploy::switch::Switches;
+use baton_model::level::LEVEL;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use clap_complete::env::{CompleteEnv, Shells};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::LazyLock;
 
 /// `EX_CONFIG` of `sysexits.h`: starting again does not help (`RestartPreventExitStatus=78` in a systemd unit).
-const EXIT_CONFIG: u8 = 78;
+pub(crate) const EXIT_CONFIG: u8 = 78;
 
 /// `EX_IOERR`: the store could not be opened and was left as it was; the service manager may try again.
-const EXIT_STORE: u8 = 74;
+pub(crate) const EXIT_STORE: u8 = 74;
+
+/// What `--version` prints after the name. Scripts read the number as the second word.
+static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} (feature level {LEVEL})", env!("CARGO_PKG_VERSION")));
 
 /// Manages bare-metal machines as a cluster of conductors, with the API of OpenStack Ironic.
 #[derive(Debug, Parser)]
-#[command(name = "baton", version, max_term_width = 100)]
+#[command(name = "baton", version = VERSION.as_str(), max_term_width = 100)]
 #[command(help_template = help::template(&Command::augment_subcommands(clap::Command::default())))]
 pub(crate) struct Cli {
     #[command(subcommand)]
@@ -36,11 +42,11 @@ pub(crate) struct Cli {
 enum Command {
     /// Run one conductor until SIGTERM or Ctrl-C.
     Run {
-        /// The configuration file. Default: `/etc/baton/baton.toml`, if you may read it.
+        /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
         #[arg(long, short, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// Run a cluster with simulated machines on this computer.
+    /// Run a cluster with simulated machines on this host.
     Dev(DevArgs),
     /// Run simulated IPMI and Redfish BMCs.
     BmcSim(BmcSimArgs),
@@ -51,18 +57,19 @@ enum Command {
     Cluster(cluster::ClusterCommand),
     /// Run a simulated Nova and Keystone.
     ComputeSim(ComputeSimArgs),
-    /// Check that nobody has changed an audit log.
+    /// Verify the integrity of an audit log.
     Audit {
-        /// Its files, the oldest first.
+        /// Audit log files, the oldest first.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
     },
     /// Check or show a configuration.
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Say which rule allows a user to do something, or not. Without an action, list all actions.
+    /// Explain which policy rule allows or denies an action. Without an action, list all actions.
     Policy {
-        /// The configuration file, which names the policy file. Default: `/etc/baton/baton.toml`, if you may read it.
+        /// Configuration file, which names the policy file. Default: `/etc/baton/baton.toml`, if it
+        /// is readable.
         #[arg(long, short, value_name = "FILE")]
         config: Option<PathBuf>,
         /// The action, such as `baremetal:node:set_power_state`.
@@ -70,13 +77,13 @@ enum Command {
         /// A role of the user. Keystone adds the roles that it implies: an admin is also manager, member and reader.
         #[arg(long = "role", value_name = "ROLE")]
         roles: Vec<String>,
-        /// The user.
+        /// User name.
         #[arg(long)]
         user: Option<String>,
         /// The domain of the user's account. Default: `default`.
         #[arg(long, value_name = "DOMAIN")]
         user_domain: Option<String>,
-        /// The project of the user's token. Default: a token for the system.
+        /// The project of the user's token. Default: a system-scoped token.
         #[arg(long)]
         project: Option<String>,
         /// The project that owns the node, allocation or runbook.
@@ -86,14 +93,14 @@ enum Command {
         #[arg(long, value_name = "PROJECT")]
         lessee: Option<String>,
     },
-    /// Print the completions of a shell for this command line.
+    /// Print a shell completion script.
     Completion {
         /// The shell.
         shell: clap_complete::Shell,
     },
-    /// Write the manual pages.
+    /// Write the man pages.
     Man {
-        /// A directory that exists.
+        /// Output directory, which must exist.
         directory: PathBuf,
     },
     /// Explain an error code. Without a code, list all codes.
@@ -112,14 +119,14 @@ enum ConfigCommand {
     },
     /// Print the effective configuration, and where each value came from.
     Show {
-        /// The configuration file. Default: `/etc/baton/baton.toml`, if you may read it.
+        /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
         file: Option<PathBuf>,
     },
     /// Print a sample file with every option.
     Sample,
-    /// Print the configuration of an Ironic as one of baton.
+    /// Convert an Ironic configuration to a baton configuration, and print it.
     FromIronic {
-        /// Its files, such as /etc/ironic/ironic.conf. Later ones count more.
+        /// Ironic's files, such as `/etc/ironic/ironic.conf`. Later files override earlier ones.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
     },
@@ -172,7 +179,9 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         }
         Command::Audit { files } => {
             let calls = check_audit_log(&files).map_err(anyhow::Error::msg)?;
-            output::print(&format!("{calls} calls, nothing was changed"));
+            output::print(&format!(
+                "verified {calls} entries; the audit log is intact"
+            ));
         }
         Command::Cluster(command) => return block_on(cluster::run(command)),
         Command::ComputeSim(args) => return block_on(simulators::compute_sim(args)),
@@ -195,10 +204,10 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
             let FromIronic { toml, taken, left } = from_ironic(&files)?;
             output::print(&toml);
             output::complain(&format!(
-                "{taken} options are taken over; {left} are comments with the reason"
+                "converted {taken} options; {left} are commented out, each with the reason"
             ));
             if let Err(errors) = Config::parse("the new file", &toml, &Environment::empty()) {
-                output::complain("before baton can start with it, mend this:");
+                output::complain("fix these errors before you start baton with it:");
                 for problem in errors.problems {
                     output::complain(&format!("  {problem}"));
                 }
@@ -264,6 +273,14 @@ mod tests {
     #[test]
     fn the_command_line_is_sound() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_version_is_the_second_word_and_the_feature_level_follows() {
+        let printed = Cli::command().render_version();
+        let words: Vec<&str> = printed.split_whitespace().collect();
+        assert_eq!(words[..2], ["baton", env!("CARGO_PKG_VERSION")]);
+        assert_eq!(words[2..].join(" "), format!("(feature level {LEVEL})"));
     }
 
     #[test]

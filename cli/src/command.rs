@@ -4,7 +4,7 @@ use super::baseline::BaselineArgs;
 use super::batch::Pace;
 use super::console::ConsoleArgs;
 use super::import::{IronicArgs, Move, secrets};
-use super::power::{Plan, PowerWish};
+use super::power::{Plan, PowerAction};
 use super::screen::repeat;
 use super::{ClientError, Operator, doctor, support};
 use baton_config::{Config, Environment};
@@ -19,10 +19,10 @@ use std::time::Duration;
 /// Which conductor to ask.
 #[derive(Clone, Debug, Args)]
 pub struct AdminArgs {
-    /// The configuration file. Default: `/etc/baton/baton.toml`, if you may read it.
+    /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The admin endpoint of any conductor. Default: `[admin] listen` of the configuration.
+    /// Admin endpoint of any conductor. Default: `[admin] listen` in the configuration.
     #[arg(long, value_name = "HOST:PORT")]
     admin: Option<String>,
 }
@@ -39,7 +39,7 @@ pub struct FormArgs {
     /// Print JSON.
     #[arg(long)]
     json: bool,
-    /// The same, as `kubectl` and `openstack` call it.
+    /// Output format, as in `kubectl` and `openstack`.
     #[arg(short, long, value_name = "FORMAT", value_parser = ["json"], hide = true)]
     output: Option<String>,
 }
@@ -81,14 +81,15 @@ fn names(current: &OsStr) -> Vec<CompletionCandidate> {
 
 /// The configuration that a command names, or that of this computer's conductor.
 fn load(file: Option<&Path>) -> Result<Config, ClientError> {
-    Config::load(Config::file(file), &Environment::of_process())
-        .map_err(ClientError::because("no valid configuration".to_owned()))
+    Config::load(Config::file(file), &Environment::of_process()).map_err(ClientError::because(
+        "could not load the configuration".to_owned(),
+    ))
 }
 
 /// What operators ask about machines.
 #[derive(Debug, Subcommand)]
 pub enum FleetCommand {
-    /// Show how the fleet is, and what needs attention.
+    /// Show the status of the fleet and what needs attention.
     Status {
         /// The conductor.
         #[command(flatten)]
@@ -102,44 +103,45 @@ pub enum FleetCommand {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Names of nodes, such as `rack1-*`, and words that they have to fit, such as `state=active` or `power=off`. Default: all.
-        #[arg(add = ArgValueCompleter::new(names))]
+        /// Node names or patterns, such as `rack1-*`, and filters, such as `state=active` or
+        /// `power=off`. Default: all nodes.
+        #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
         select: Vec<String>,
         /// As text or JSON.
         #[command(flatten)]
         form: FormArgs,
     },
-    /// Show what a node does, what it waits for, and what happened to it.
+    /// Show the state, the running operation and the recent events of a node.
     Node {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Name, UUID, address of the BMC, or a MAC address.
+        /// Name, UUID, BMC address or MAC address of the node.
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
         /// As text or JSON.
         #[command(flatten)]
         form: FormArgs,
-        /// Again every second, until Ctrl-C.
+        /// Refresh every second until Ctrl-C.
         #[arg(long, conflicts_with_all = ["json", "output"])]
         watch: bool,
     },
-    /// Use the serial console of a machine, or search what it has printed.
+    /// Attach to the serial console of a machine, or search its history.
     Console {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Name, UUID, address of the BMC, or a MAC address.
+        /// Name, UUID, BMC address or MAC address of the node.
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
         /// What to do with it.
         #[command(flatten)]
         args: ConsoleArgs,
     },
-    /// Show how the fleet is and what is being done, again and again.
+    /// Show the fleet status and the running operations, refreshed every second.
     Top(AdminArgs),
-    /// Check whether this computer is ready to run a conductor: certificates, disk, ports, and whom it has to reach. Or check
-    /// nodes: their BMCs, and what their machines boot.
+    /// Diagnose this host or nodes. Without a node, check the certificates, disk, ports and
+    /// services that a conductor needs. With nodes, check their BMCs and boot files.
     Doctor {
         /// The conductor.
         #[command(flatten)]
@@ -147,12 +149,13 @@ pub enum FleetCommand {
         /// Names or UUIDs of nodes.
         #[arg(add = ArgValueCompleter::new(names))]
         nodes: Vec<String>,
-        /// Write all that the BMC of the node says over Redfish to this new folder, without serial numbers, addresses, names and
-        /// passwords. `baton bmc-sim --tree` serves it again.
+        /// Record the Redfish resources of the node's BMC in this new directory, with serial
+        /// numbers, addresses, names and passwords redacted. `baton bmc-sim --tree` replays them.
         #[arg(long, value_name = "FOLDER", requires = "nodes")]
         record: Option<PathBuf>,
     },
-    /// Write what helps to find the cause of a problem to a new file. It has names, addresses and what machines printed, but none of baton's passwords.
+    /// Write diagnostic data to a new file. It contains names, addresses and console output, but
+    /// none of baton's passwords.
     SupportBundle {
         /// The conductor.
         #[command(flatten)]
@@ -163,30 +166,31 @@ pub enum FleetCommand {
     /// List and break locks of nodes.
     #[command(subcommand)]
     Lock(LockCommand),
-    /// Switch many machines, some at a time.
+    /// Change the power state of the selected machines.
     Power {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// What to do.
-        wish: PowerWish,
-        /// Names of nodes, such as `rack1-*`, and words that they have to fit, such as `group=r12` or `power=off`.
-        #[arg(required = true, add = ArgValueCompleter::new(names))]
+        /// The power action.
+        action: PowerAction,
+        /// Node names or patterns, such as `rack1-*`, and filters, such as `group=r12` or
+        /// `power=off`. Nodes in maintenance are skipped unless they are named.
+        #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
         select: Vec<String>,
-        /// Only show which machines it would be.
+        /// List the selected machines and change nothing.
         #[arg(long)]
         dry_run: bool,
-        /// Do not ask before several machines are switched.
+        /// Skip the confirmation prompt, which appears on a terminal for more than one machine.
         #[arg(long, short)]
         yes: bool,
-        /// Machines that are switched at the same time.
+        /// Maximum number of concurrent power actions.
         #[arg(long, value_name = "N", default_value_t = 50)]
         at_once: usize,
-        /// Failures after which no further machine is switched.
+        /// Number of failures to tolerate. After one more, no further action is started.
         #[arg(long, value_name = "N", default_value_t = 5)]
         failures: usize,
     },
-    /// Compare BIOS settings and firmware versions with those that machines shall have, and apply them.
+    /// Compare BIOS settings and firmware versions with a baseline, or apply it.
     Baseline {
         /// The conductor.
         #[command(flatten)]
@@ -198,7 +202,7 @@ pub enum FleetCommand {
         #[command(flatten)]
         form: FormArgs,
     },
-    /// Move nodes from a running Ironic, or show what would be moved.
+    /// Import nodes from a running Ironic. Without `--move` or `--undo`, this is a dry run.
     Import {
         /// The conductor.
         #[command(flatten)]
@@ -208,20 +212,20 @@ pub enum FleetCommand {
         ironic: IronicArgs,
         /// Names or UUIDs of nodes. Default: all.
         nodes: Vec<String>,
-        /// A file with the passwords, which Ironic's API does not tell: `mysql -BNr -e 'SELECT uuid, driver_info FROM nodes'
-        /// ironic`.
+        /// File with the passwords, which Ironic's API masks. Create it with `mysql -BNr -e 'SELECT
+        /// uuid, driver_info FROM nodes' ironic`.
         #[arg(long, value_name = "FILE")]
         driver_info: Option<PathBuf>,
-        /// Move them.
+        /// Move the nodes to baton.
         #[arg(long = "move")]
         is_real: bool,
-        /// Give nodes back to Ironic that were moved.
+        /// Return imported nodes to Ironic.
         #[arg(long, conflicts_with = "is_real")]
         undo: bool,
-        /// Nodes that are moved at the same time.
+        /// Maximum number of nodes that are moved concurrently.
         #[arg(long, value_name = "N", default_value_t = 10)]
         at_once: usize,
-        /// Do not ask before machines are moved whose networks Neutron changes.
+        /// Skip the confirmation prompt for machines whose switch ports baton would not manage.
         #[arg(long, short)]
         yes: bool,
     },
@@ -230,7 +234,7 @@ pub enum FleetCommand {
 /// `baton lock`
 #[derive(Debug, Subcommand)]
 pub enum LockCommand {
-    /// List locked nodes, the oldest lock first.
+    /// List locked nodes with the running operation and step, the oldest lock first.
     List {
         /// The conductor.
         #[command(flatten)]
@@ -239,15 +243,17 @@ pub enum LockCommand {
         #[command(flatten)]
         form: FormArgs,
     },
-    /// Take the lock of a node away from its conductor, which then cannot change the machine any more.
+    /// Break the lock of a node, which fails its running operation. A firmware or RAID job
+    /// continues in the BMC: the node then goes to maintenance, and baton does not change the power
+    /// state until you end the maintenance.
     Break {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Name, UUID, address of the BMC, or a MAC address.
+        /// Name, UUID, BMC address or MAC address of the node.
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
-        /// Why; baton writes it to `last_error` of the node.
+        /// Reason, which is recorded in `last_error` of the node.
         #[arg(long)]
         reason: String,
     },
@@ -331,10 +337,10 @@ impl FleetCommand {
                     admin,
                     node,
                     reason,
-                }) => admin.operator()?.break_lock(&node, &reason).await?,
+                }) => admin.operator()?.break_lock(&node, &reason, warn).await?,
                 Self::Power {
                     admin,
-                    wish,
+                    action,
                     select,
                     dry_run,
                     yes,
@@ -342,7 +348,7 @@ impl FleetCommand {
                     failures,
                 } => {
                     let plan = Plan {
-                        wish,
+                        action,
                         select: select.join(" "),
                         is_trial: dry_run,
                         is_sure: yes,
@@ -404,7 +410,8 @@ impl FleetCommand {
 /// What operators ask about conductors: a part of `baton cluster`.
 #[derive(Debug, Subcommand)]
 pub enum MembersCommand {
-    /// Show the members, the leader, the log positions and the disk usage.
+    /// Show the members with their versions, the leader, the feature level, the log positions and
+    /// the disk usage.
     Status {
         /// The conductor.
         #[command(flatten)]
@@ -420,7 +427,7 @@ pub enum MembersCommand {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Its host name or id.
+        /// Host name or ID of the conductor.
         conductor: String,
         /// Remove the conductor even if it is running.
         #[arg(long)]
@@ -431,15 +438,15 @@ pub enum MembersCommand {
         /// The conductor that is asked.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Host name of the conductor that is drained.
+        /// Host name of the conductor.
         conductor: String,
     },
-    /// Give a drained conductor nodes again.
+    /// Let a drained conductor manage nodes again.
     Undrain {
         /// The conductor that is asked.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Its host name.
+        /// Host name of the conductor.
         conductor: String,
     },
     /// Make another conductor the leader.
@@ -447,7 +454,7 @@ pub enum MembersCommand {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Host name or id of the voter.
+        /// Host name or ID of a voting member. Default: any suitable one.
         conductor: Option<String>,
     },
     /// Back up all records of the cluster to a file.
@@ -457,8 +464,8 @@ pub enum MembersCommand {
         admin: AdminArgs,
         /// The file to create.
         file: PathBuf,
-        /// Use the data of this conductor without checking that it is up to date, for a cluster that has lost its
-        /// majority.
+        /// Use the data of this conductor without checking that it is up to date, for a cluster
+        /// that has lost quorum.
         #[arg(long)]
         stale: bool,
     },
@@ -482,12 +489,14 @@ impl MembersCommand {
                 Self::Drain { admin, conductor } => {
                     let operator = admin.operator()?;
                     operator.drain(&conductor, "drain").await?;
-                    Ok(format!("{conductor} hands its nodes over"))
+                    Ok(format!(
+                        "draining {conductor}: its nodes move to other conductors"
+                    ))
                 }
                 Self::Undrain { admin, conductor } => {
                     let operator = admin.operator()?;
                     operator.drain(&conductor, "undrain").await?;
-                    Ok(format!("{conductor} gets nodes again"))
+                    Ok(format!("{conductor} is no longer drained"))
                 }
                 Self::TransferLeader { admin, conductor } => {
                     let operator = admin.operator()?;

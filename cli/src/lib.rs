@@ -18,7 +18,7 @@ pub use baseline::BaselineArgs;
 pub use command::{FleetCommand, MembersCommand};
 pub use console::ConsoleArgs;
 pub use import::IronicArgs;
-pub use power::PowerWish;
+pub use power::PowerAction;
 
 use baton_api::AdminToken;
 use baton_api::client::{Client, ClientError};
@@ -38,7 +38,7 @@ use tokio::try_join;
 const LEAVE_LIMIT: Duration = Duration::from_secs(90);
 
 /// What is said to somebody who has shown neither a token nor a password.
-const NEEDS_LOGIN: &str = " Run `baton` on the machine of this conductor, with its configuration and as the same user, or set `[admin] token`.";
+const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its configuration and as the same user, or set `[admin] token`.";
 
 /// Work goes on while the conductor that is asked about it restarts, which takes less than this.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
@@ -93,7 +93,7 @@ impl Operator {
                 for file in signers {
                     let found = authorities(file);
                     let found =
-                        found.map_err(ClientError::because("cannot speak TLS".to_owned()))?;
+                        found.map_err(ClientError::because("could not set up TLS".to_owned()))?;
                     roots.roots.extend(found.roots);
                 }
                 Client::trusting(base, roots, name.transpose()?)
@@ -134,7 +134,7 @@ impl Operator {
             }
             let error = complaint(&answer);
             let error = error.unwrap_or_else(|| {
-                format!("{} answered with {status}: {answer}", self.client.base)
+                format!("{} responded with {status}: {answer}", self.client.base)
             });
             // Other conflicts, such as a name that is taken, do not pass.
             if status != 409 || !error.contains("is locked by") || Instant::now() >= deadline {
@@ -155,7 +155,7 @@ impl Operator {
         let mut cluster = self.ask(Method::GET, "/admin/v1/cluster", None).await?;
         let members = self.ask(Method::GET, "/admin/v1/members", None).await?;
         cluster["members"] = members["members"].clone();
-        for name in ["nodes_without_conductor", "unowned_nodes"] {
+        for name in ["nodes_without_conductor", "unowned_nodes", "feature_level"] {
             cluster[name] = members[name].clone();
         }
         Ok(if json {
@@ -189,7 +189,7 @@ impl Operator {
             tokio::time::sleep(LOOK_EVERY).await;
         }
         let minutes = limit.as_secs() / 60;
-        let text = format!("it was not done within {minutes} minutes");
+        let text = format!("timed out after {minutes} minutes");
         Err(ClientError::new(text))
     }
 
@@ -221,7 +221,7 @@ impl Operator {
     /// The fleet and the running work.
     async fn glance(&self) -> Result<String, ClientError> {
         let (fleet, locks) = (self.fleet().await?, self.locks(false).await?);
-        Ok(format!("{fleet}\n\nrunning work\n{locks}"))
+        Ok(format!("{fleet}\n\nrunning operations\n{locks}"))
     }
 
     /// What a node does, waits for and went through; as JSON if wanted.
@@ -251,11 +251,19 @@ impl Operator {
         })
     }
 
-    /// Takes the lock of a node away.
-    async fn break_lock(&self, node: &str, reason: &str) -> Result<String, ClientError> {
+    /// Breaks the lock of a node, with a warning if its BMC may still be running a job.
+    async fn break_lock(
+        &self,
+        node: &str,
+        reason: &str,
+        warn: &dyn Fn(&str),
+    ) -> Result<String, ClientError> {
         let path = format!("/admin/v1/nodes/{node}/lock/break");
-        self.post(&path, json!({"reason": reason})).await?;
-        Ok(format!("{node} is not locked any more"))
+        let response = self.post(&path, json!({"reason": reason})).await?;
+        if let Some(warning) = response["warning"].as_str() {
+            warn(warning);
+        }
+        Ok(format!("{node} is no longer locked"))
     }
 
     /// Lets the asked conductor leave the cluster, and waits until it has ended.
@@ -267,13 +275,13 @@ impl Operator {
             let path = "/admin/v1/cluster";
             if self.client.send(Method::GET, path, None).await.is_err() {
                 return Ok(format!(
-                    "conductor {leaving} hands over, leaves and ends; its log says where its data is now"
+                    "conductor {leaving} is leaving the cluster and will exit; its log shows where its data directory was moved"
                 ));
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
         Err(ClientError::new(format!(
-            "conductor {leaving} still answers after {} s; see its log",
+            "conductor {leaving} still responds after {} s; see its log",
             LEAVE_LIMIT.as_secs()
         )))
     }
@@ -283,7 +291,7 @@ impl Operator {
         let body = json!({"conductor": conductor, "force": force});
         let answer = self.post("/admin/v1/cluster/remove", body).await?;
         let removed = &answer["removed"];
-        Ok(format!("conductor {removed} is no member any more"))
+        Ok(format!("removed conductor {removed} from the cluster"))
     }
 
     /// Begins or ends the drain of a conductor.
@@ -299,14 +307,14 @@ impl Operator {
             None => json!({}),
         };
         let answer = self.post("/admin/v1/cluster/transfer-leader", body).await?;
-        Ok(format!("conductor {} leads now", answer["leader"]))
+        Ok(format!("conductor {} is the leader now", answer["leader"]))
     }
 
     /// Writes the replicated state to a new file. With `stale`, as the asked conductor knows it.
     async fn backup(&self, file: &Path, stale: bool) -> Result<String, ClientError> {
         let path = format!("/admin/v1/cluster/backup?stale={stale}");
         let bytes = self.client.download(&path, file).await?;
-        Ok(format!("{bytes} bytes are in {}", file.display()))
+        Ok(format!("wrote {bytes} bytes to {}", file.display()))
     }
 }
 

@@ -14,20 +14,20 @@ const LIMIT: Duration = Duration::from_secs(900);
 
 /// What is done to machines.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub enum PowerWish {
-    /// Switch on.
+pub enum PowerAction {
+    /// Power on.
     On,
-    /// Switch off at once.
+    /// Power off immediately.
     Off,
-    /// Switch off and on.
+    /// Hard reboot.
     Reboot,
-    /// Ask the operating system to shut down.
+    /// Shut down the operating system gracefully.
     SoftOff,
-    /// Ask the operating system to restart.
+    /// Reboot the operating system gracefully.
     SoftReboot,
 }
 
-impl PowerWish {
+impl PowerAction {
     const fn request(self) -> PowerRequest {
         match self {
             Self::On => PowerRequest::On,
@@ -41,7 +41,7 @@ impl PowerWish {
 
 /// Which machines, and how many at a time.
 pub(super) struct Plan {
-    pub(super) wish: PowerWish,
+    pub(super) action: PowerAction,
     /// Their nodes, in the words of `/admin/v1/fleet`.
     pub(super) select: String,
     pub(super) is_trial: bool,
@@ -96,26 +96,26 @@ impl Operator {
     async fn to_switch(&self, select: &str, warn: &dyn Fn(&str)) -> Result<Selected, ClientError> {
         if select.trim().is_empty() {
             // As an empty variable of a script leaves it.
-            let text = "nothing is selected; `*` selects all nodes";
+            let text = "the selector is empty; `*` selects all nodes";
             return Err(ClientError::new(text));
         }
         let selected = Selected::of(self.selected(select, warn).await?, select);
         if selected.in_maintenance > 0 {
             warn(&format!(
-                "machines in maintenance that are left out: {}; name a machine to switch it all the same",
+                "skipped machines in maintenance: {}; name a machine to include it",
                 selected.in_maintenance
             ));
         }
         if selected.nodes.is_empty() {
-            return Err(ClientError::new(format!("no node fits `{select}`")));
+            return Err(ClientError::new(format!("no node matches `{select}`")));
         }
         Ok(selected)
     }
 
     /// Switches one machine, and waits until it is as wanted.
-    async fn switch(&self, name: &str, wish: PowerWish) -> Result<(), ClientError> {
+    async fn switch(&self, name: &str, action: PowerAction) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{name}/states");
-        let request = wish.request();
+        let request = action.request();
         let body = json!({"target": request.as_str()});
         self.ask(Method::PUT, &format!("{path}/power"), Some(body))
             .await?;
@@ -138,16 +138,16 @@ impl Operator {
     ) -> Result<(), ClientError> {
         let nodes = self.to_switch(&plan.select, warn).await?.nodes;
         let many = nodes.len() > 1 && !plan.is_trial && !plan.is_sure;
-        if many && !confirm(&question(&plan.wish.request().to_string(), &nodes)) {
-            return Err(ClientError::new("nothing was done"));
+        if many && !confirm(&question(&plan.action.request().to_string(), &nodes)) {
+            return Err(ClientError::new("nothing was changed"));
         }
         if plan.is_trial {
             let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
             tell(&names.join("\n"));
-            tell(&format!("{} machines; nothing was done", names.len()));
+            tell(&format!("{} machines; nothing was changed", names.len()));
             return Ok(());
         }
-        let switch = async |node: &Node| self.switch(&node.name, plan.wish).await;
+        let switch = async |node: &Node| self.switch(&node.name, plan.action).await;
         plan.pace.run(&nodes, switch, tell).await
     }
 }

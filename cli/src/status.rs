@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-const HEADERS: [&str; 9] = [
-    "ID", "HOST", "ADDRESS", "VERSION", "ROLE", "SESSION", "BEHIND", "HEARD", "NODES",
+const HEADERS: [&str; 10] = [
+    "ID", "HOST", "ADDRESS", "VERSION", "LEVEL", "ROLE", "SESSION", "BEHIND", "CONTACT", "NODES",
 ];
 
 /// The cluster and its members as a table.
@@ -17,6 +17,7 @@ pub(super) fn table(status: &Value) -> String {
             word(&member["host"]),
             word(&member["address"]),
             word(&member["version"]),
+            word(&member["feature_level"]),
             word(&member["role"]),
             word(&member["status"]),
             word(&member["behind"]),
@@ -38,6 +39,10 @@ pub(super) fn table(status: &Value) -> String {
         text.push('\n');
     };
     line(format!("cluster   {}", word(&status["cluster"])));
+    // Conductors before version 0.3.0 do not report it.
+    if let Some(level) = status["feature_level"].as_u64() {
+        line(format!("features  level {level}"));
+    }
     line(format!("leader    {leader}, term {}", status["term"]));
     line(format!(
         "log       {} written, {} applied, snapshot up to {}",
@@ -46,7 +51,7 @@ pub(super) fn table(status: &Value) -> String {
         word(&status["snapshot"])
     ));
     line(format!(
-        "disk      {} KiB of the asked conductor ({})",
+        "disk      {} KiB on conductor {}",
         status["disk_bytes"].as_u64().unwrap_or(0) >> 10,
         status["me"]
     ));
@@ -95,23 +100,24 @@ mod tests {
     fn a_cluster_is_told_in_a_table() {
         let status = json!({
             "cluster": "7f", "me": 1, "leader": 1, "term": 4, "last_log": 90, "applied": 88, "snapshot": null,
-            "disk_bytes": 3 << 20, "nodes_without_conductor": 0,
+            "disk_bytes": 3 << 20, "nodes_without_conductor": 0, "feature_level": 2,
             "members": [
                 {"id": 1, "host": "c1", "address": "10.0.0.1:6387", "version": "0.3.0", "role": "leader", "leader": true, "status": "up",
-                 "behind": 0, "heard_ms": null, "nodes": 40},
+                 "feature_level": 3, "behind": 0, "heard_ms": null, "nodes": 40},
                 {"id": 99, "host": "c2.rack2", "address": "10.0.0.2:6387", "role": "learner", "leader": false,
                  "status": null, "behind": 7, "heard_ms": 12, "nodes": 0},
             ],
         });
         let expected = "\
 cluster   7f
+features  level 2
 leader    c1 (1), term 4
 log       90 written, 88 applied, snapshot up to -
-disk      3072 KiB of the asked conductor (1)
+disk      3072 KiB on conductor 1
 
-ID  HOST      ADDRESS        VERSION  ROLE     SESSION  BEHIND  HEARD  NODES
-1   c1        10.0.0.1:6387  0.3.0    leader   up       0       -      40
-99  c2.rack2  10.0.0.2:6387  -        learner  -        7       12 ms  0
+ID  HOST      ADDRESS        VERSION  LEVEL  ROLE     SESSION  BEHIND  CONTACT  NODES
+1   c1        10.0.0.1:6387  0.3.0    3      leader   up       0       -        40
+99  c2.rack2  10.0.0.2:6387  -        -      learner  -        7       12 ms    0
 ";
         assert_eq!(table(&status), expected);
         assert!(table(&json!({"members": []})).contains("leader    none"));

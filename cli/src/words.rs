@@ -52,7 +52,7 @@ pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> Stri
     lines.extend(kinds.map(|kinds| format!("            {kinds}")));
     let (up, all) = (up.count(), conductors.len());
     lines.push(if conductors.iter().any(|one| one["status"] == "unknown") {
-        format!("conductors  {all}; without a leader nobody knows which ones are up")
+        format!("conductors  {all}; their status is unknown without a leader")
     } else {
         format!("conductors  {up} of {all} up")
     });
@@ -74,6 +74,15 @@ pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> Stri
         lines.push(format!("       {}", word(&problem["help"])));
     }
     lines.join("\n")
+}
+
+/// The operation that holds a lock: `node deployment (active, step deploy.write_image)`.
+fn operation(lock: &Value) -> String {
+    let (purpose, action) = (word(&lock["purpose"]), word(&lock["action"]));
+    match lock["step"].as_str() {
+        Some(step) => format!("{purpose} ({action}, step {step})"),
+        None => format!("{purpose} ({action})"),
+    }
 }
 
 /// What a node does, waits for and went through.
@@ -101,18 +110,17 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     let lock = &node["lock"];
     if lock.is_object() {
         line(
-            "doing",
+            "operation",
             format!(
-                "{} ({}) for {}, asked for by {}",
-                word(&lock["purpose"]),
-                word(&lock["action"]),
+                "{} for {}, request {}",
+                operation(lock),
                 span(&lock["age_ms"]),
                 word(&lock["request_id"])
             ),
         );
     }
     if let Some(what) = live["waiting_for"].as_str() {
-        line("waits for", what.to_owned());
+        line("waiting for", what.to_owned());
     }
     match live["confirmed_age_ms"].as_u64() {
         Some(_) => line(
@@ -161,19 +169,23 @@ pub(super) fn locks(locks: &Value) -> String {
     }
     let row = |lock: &Value| {
         let late = if lock["overdue"] == true {
-            ", beyond its time limit"
+            ", past its deadline"
+        } else {
+            ""
+        };
+        let job = if lock["break_warning"].is_string() {
+            "; the BMC may be writing"
         } else {
             ""
         };
         format!(
-            "{}  {} ({}) by {} for {}{late}",
+            "{}  {} by {} for {}{late}{job}",
             word(if lock["name"].is_null() {
                 &lock["node"]
             } else {
                 &lock["name"]
             }),
-            word(&lock["purpose"]),
-            word(&lock["action"]),
+            operation(lock),
             word(&lock["holder"]),
             span(&lock["age_ms"]),
         )
@@ -220,7 +232,7 @@ mod tests {
         let text = node(&known, &[]);
         for part in [
             "deploy) for 3 min 12 s",
-            "waits for   the machine",
+            "waiting for the machine",
             "12:00  told the BMC",
         ] {
             assert!(text.contains(part), "{part}: {text}");

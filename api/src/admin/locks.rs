@@ -1,4 +1,4 @@
-//! Locks: who holds which node, what for, since when, until when; and taking one away.
+//! Lists the locks of nodes, and breaks one.
 
 use super::Admin;
 use super::error::AdminError;
@@ -11,6 +11,7 @@ use baton_model::command::{BreakLock, Command, Refusal, Reply as Applied};
 use baton_model::ids::{IntentId, WallMs};
 use baton_model::node::intent::{Intent, IntentKind};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::{Flow, Progress};
 use baton_model::state::ClusterState;
 use bytes::Bytes;
 use serde::Deserialize;
@@ -20,10 +21,56 @@ use std::sync::Arc;
 /// Longest list of locks. A conductor works on some hundred nodes at once; more than this says nothing more.
 const LOCKS_MAX: usize = 1000;
 
+/// The feature level from which breaking the lock of a BMC job sets the node to maintenance.
+const MAINTENANCE_LEVEL: u32 = 3;
+
+/// The clean, deploy or service step that is running.
+struct RunningStep {
+    /// `interface.step`
+    name: String,
+    /// Whether it runs firmware or RAID jobs in the BMC, which continue without the lock.
+    writes: bool,
+}
+
+impl RunningStep {
+    fn of(node: &NodeRecord) -> Option<Self> {
+        let progress = Progress::of(node, Flow::of(node.provision_state)?);
+        let step = progress.running()?;
+        let (interface, name) = (step["interface"].as_str(), step["step"].as_str()?);
+        let is_firmware_or_raid =
+            matches!(interface, Some("firmware" | "raid")) || name == "update_firmware";
+        Some(Self {
+            name: interface.map_or_else(|| name.to_owned(), |of| format!("{of}.{name}")),
+            // Steps of the deploy agent have the same names, but no jobs.
+            writes: is_firmware_or_raid && step.get("bmc_jobs").is_some(),
+        })
+    }
+
+    /// What an operator must know who breaks the lock, in a cluster of this feature level.
+    fn break_warning(&self, level: u32) -> Option<String> {
+        let maintenance = if level >= MAINTENANCE_LEVEL {
+            "Breaking the lock sets the node to maintenance, and baton does not change the \
+             machine's power state until you end the maintenance."
+        } else {
+            "Until all conductors are upgraded, you must set the node to maintenance yourself, or \
+             power sync may change the machine's power state."
+        };
+        self.writes.then(|| {
+            format!(
+                "The BMC may still be writing: breaking the lock does not stop the job of step {}. \
+                 {maintenance} End the maintenance only after the BMC shows that the job has \
+                 finished.",
+                self.name
+            )
+        })
+    }
+}
+
 /// A lock as operators see it.
 pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now: WallMs) -> Value {
     let age_ms = now.0.saturating_sub(intent.since.0);
     let limit_ms = u64::from(intent.limit_s).saturating_mul(1000);
+    let step = RunningStep::of(node);
     json!({
         "node": node.id,
         "name": node.name,
@@ -51,6 +98,8 @@ pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now
             })
         }),
         "provision_state": node.provision_state,
+        "step": step.as_ref().map(|step| &step.name),
+        "break_warning": step.as_ref().and_then(|step| step.break_warning(state.level())),
     })
 }
 
@@ -80,43 +129,47 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
 /// The body of a break.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wish {
+struct BreakRequest {
     /// The lock that was seen; a newer one is left alone. Without it, the lock that is held now.
     intent: Option<IntentId>,
     /// Kept in the node's `last_error`.
     reason: String,
 }
 
-/// `POST /admin/v1/nodes/{node}/lock/break`: ends the tenure of the holder, who is fenced from then on.
+/// `POST /admin/v1/nodes/{node}/lock/break`: removes the lock and fences its holder.
 pub(super) async fn break_lock(
     State(admin): State<Arc<Admin>>,
     Path(ident): Path<String>,
     body: Bytes,
 ) -> Result<Reply, AdminError> {
     let bad = |text: String| AdminError::new(StatusCode::BAD_REQUEST, text);
-    let wish: Wish = serde_json::from_slice(&body).map_err(|error| {
+    let request: BreakRequest = serde_json::from_slice(&body).map_err(|error| {
         bad(format!(
             "Send {{\"reason\": \"…\"}}, and \"intent\": <id as shown in /admin/v1/locks> to break that lock only: {error}"
         ))
     })?;
-    if wish.reason.trim().is_empty() {
+    if request.reason.trim().is_empty() {
         return Err(bad(
             "Set \"reason\"; baton writes it to last_error of the node.".to_owned(),
         ));
     }
     let node = admin.node(&ident)?;
     let held = node.intent.as_ref().map(|intent| intent.id);
-    let Some(intent) = wish.intent.or(held) else {
+    let Some(intent) = request.intent.or(held) else {
         let text = format!("Node {} is not locked.", node.id);
         return Err(AdminError::new(StatusCode::CONFLICT, text));
     };
+    let level = admin.ports.state.read().level();
+    let warning = RunningStep::of(&node).and_then(|step| step.break_warning(level));
     let command = Command::LockBreak(BreakLock {
         node: node.id,
         intent,
-        reason: wish.reason.into(),
+        reason: request.reason.into(),
     });
     match admin.ports.proposer.propose(command).await? {
-        Applied::Done { epoch, .. } => Ok(Reply::of(&json!({"node": node.id, "epoch": epoch}))),
+        Applied::Done { epoch, .. } => Ok(Reply::of(
+            &json!({"node": node.id, "epoch": epoch, "warning": warning}),
+        )),
         Applied::Refused(Refusal::Moved { .. }) => Err(AdminError::new(
             StatusCode::CONFLICT,
             format!(

@@ -84,6 +84,7 @@ fn of_nodes(routes: Routes) -> Routes {
         "node": "text", "name": "text?", "intent": "int", "purpose": "text", "action": "text", "holder": "text",
         "epoch": "int", "request_id": "text?", "age_ms": "int", "limit_s": "int", "remaining_ms": "int",
         "deadline": "text?", "overdue": "flag", "provision_state": "text",
+        "step": "text?", "break_warning": "text?",
         "bmc_write": {"?": "", "command": "text", "session": "text", "accepted": "flag"},
     });
     let live = json!({
@@ -118,10 +119,10 @@ fn of_nodes(routes: Routes) -> Routes {
     let dead = json!({"instances": ["text"]});
     let which = json!({"instances": "any"});
     routes
-        .get("/admin/v1/attention", "What somebody should look at, one entry for each common cause, with what helps.",
+        .get("/admin/v1/attention", "Problems that need attention, grouped by cause, each with a remedy.",
             json!([{"what": "text", "count": "int", "since": "text?", "names": ["text"], "select": "text?", "help": "text"}]),
             attention::list)
-        .get("/admin/v1/fleet?select", "Nodes with state, power and conductor, in columns: numbers are places in the lists of words.",
+        .get("/admin/v1/fleet?select", "Nodes with state, power and conductor, in columns. Numbers are indexes into the lists of names.",
             json!({
                 "total": "int", "states": ["text"], "conductors": ["text"], "groups": ["text"], "name": ["text"], "state": ["int"],
                 "conductor": ["int"], "group": ["int"], "power": ["int"], "care": ["int"], "in_maintenance": ["int"],
@@ -129,7 +130,7 @@ fn of_nodes(routes: Routes) -> Routes {
                 "(owners)": ["text"], "(owner)": ["int"],
             }),
             fleet::list)
-        .get("/admin/v1/baselines?runbook&select", "Where BIOS settings and firmware versions differ from the wanted ones.",
+        .get("/admin/v1/baselines?runbook&select", "Where BIOS settings and firmware versions differ from their baselines.",
             json!({
                 "total": "int",
                 "baselines": [{
@@ -164,8 +165,9 @@ fn of_nodes(routes: Routes) -> Routes {
         .get("/admin/v1/watch", "Changes of nodes as server-sent events.", json!("text/event-stream"), watch::watch)
         .get("/admin/v1/locks", "All locked nodes, the oldest lock first, at most 1000.",
             json!({"total": "int", "locks": [lock]}), locks::list)
-        .post("/admin/v1/nodes/{node}/lock/break", "Removes the lock of a node and stops its work.",
-            json!({"reason": "text", "intent?": "int"}), json!({"node": "text", "epoch": "int"}), locks::break_lock)
+        .post("/admin/v1/nodes/{node}/lock/break", "Breaks the lock of a node, which fails its running operation.",
+            json!({"reason": "text", "intent?": "int"}), json!({"node": "text", "epoch": "int", "warning": "text?"}),
+            locks::break_lock)
         .get("/admin/v1/staleness?worst", "Age of the last successful power state read",
             json!({
                 "nodes": "int", "synced": "int", "never_confirmed": "int", "recovering": "int", "not_read": "int",
@@ -194,7 +196,7 @@ fn of_nodes(routes: Routes) -> Routes {
                 }],
             }),
             bmcs::report)
-        .post("/admin/v1/bmcs/try", "Logs in to a BMC of which baton has no node, and reads the power state.",
+        .post("/admin/v1/bmcs/try", "Logs in to a BMC that is not enrolled, and reads the power state.",
             json!({"driver": "text", "driver_info": {"*": "any"}}), json!({"power_state": "text?"}), bmcs::try_login)
         .get("/admin/v1/pins", "Nodes that an operator has assigned to a conductor.",
             json!({
@@ -220,9 +222,9 @@ fn of_nodes(routes: Routes) -> Routes {
             compute::report)
         .get("/admin/v1/compute/waiting", "Events that have not been sent yet, the oldest first.",
             json!({"total": "int", "events": [event]}), compute::waiting)
-        .get("/admin/v1/compute/dead", "Failed events, which baton does not send again by itself.",
+        .get("/admin/v1/compute/dead", "Failed events, which baton does not retry automatically.",
             json!({"total": "int", "events": [event]}), compute::dead)
-        .post("/admin/v1/compute/dead/resend", "Sends failed events again", which.clone(), dead.clone(), compute::resend)
+        .post("/admin/v1/compute/dead/resend", "Retries failed events", which.clone(), dead.clone(), compute::resend)
         .post("/admin/v1/compute/dead/drop", "Deletes failed events", which, dead, compute::forget)
 }
 
@@ -240,13 +242,15 @@ fn of_conductors(routes: Routes) -> Routes {
                 }],
             }),
             cluster::report)
-        .get("/admin/v1/members", "All conductors with role, status, version, rack, conductor group, drivers, number of nodes",
+        .get("/admin/v1/members", "All conductors with role, status, version, feature level, rack, conductor group, drivers, number of nodes",
             json!({
                 "me": "int", "leader": "int?", "term": "int", "nodes_without_conductor": "int", "(unowned_nodes)": "int",
+                "feature_level": "int",
                 "members": [{
                     "id": "int", "host": "text?", "address": "text?", "role": "text?", "leader": "flag", "status": "text?",
                     "drained": "flag?", "incarnation": "int?", "conductor_group": "text?", "rack": "text?", "drivers": ["text"],
                     "version": "text?", "page": "text?", "matched": "int?", "behind": "int?", "heard_ms": "int?", "nodes": "int",
+                    "feature_level": "int?",
                 }],
             }),
             cluster::members)
@@ -263,7 +267,7 @@ fn of_conductors(routes: Routes) -> Routes {
             json!({"drains": [{"host": "text", "since": "text?", "status": "text?"}]}), conductors::drains)
         .post("/admin/v1/conductors/{host}/drain", "Moves all nodes to other conductors.",
             Value::Null, drained.clone(), conductors::drain)
-        .post("/admin/v1/conductors/{host}/undrain", "Gives the conductor nodes again.",
+        .post("/admin/v1/conductors/{host}/undrain", "Lets a drained conductor manage nodes again.",
             Value::Null, drained, conductors::undrain)
         .get("/admin/v1/rebalance?without&with", "How many nodes would move if these conductors stopped",
             json!({
@@ -272,7 +276,7 @@ fn of_conductors(routes: Routes) -> Routes {
                 "shares": [{"conductor": "text?", "now": "int", "then": "int"}],
             }),
             rebalance::preview)
-        .post("/admin/v1/cluster/remove", "Removes a conductor that does not run any more",
+        .post("/admin/v1/cluster/remove", "Removes a conductor that is no longer running",
             json!({"conductor": "text", "force?": "flag"}), json!({"removed": "int"}), members::remove)
         .post("/admin/v1/cluster/leave", "The conductor that receives this request hands over its nodes, leaves the cluster and exits.",
             Value::Null, json!({"leaving": "int"}), members::leave)

@@ -466,6 +466,17 @@ async fn the_document_for_people_has_each_path_of_the_one_for_tools() {
 }
 
 #[tokio::test]
+async fn the_feature_level_of_the_cluster_can_be_behind_that_of_a_member() {
+    let world = World::new();
+    let raised = world.cluster.propose(Command::RaiseLevel(2)).await;
+    raised.expect("committed");
+    let members = get(&admin(&world), "/admin/v1/members").await;
+    assert_eq!(members["feature_level"], 2);
+    let own = &members["members"][0];
+    assert_eq!(own["feature_level"], baton_model::level::LEVEL);
+}
+
+#[tokio::test]
 async fn a_lock_is_broken_by_its_id_and_with_a_reason() {
     let world = World::new();
     let id = world.enroll("one").await;

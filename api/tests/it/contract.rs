@@ -159,7 +159,7 @@ async fn the_admin_api_keeps_its_requests_and_fields() {
 }
 
 /// A cluster with a bit of everything.
-async fn small_cluster() -> (World, AdminApi) {
+pub(crate) async fn small_cluster() -> (World, AdminApi) {
     let world = World::new();
     let id = world.enroll("one").await;
     world.enroll("two").await;

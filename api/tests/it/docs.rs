@@ -1,20 +1,14 @@
 //! `docs/reference/compatibility.md` tells the truth.
 
+use crate::generated;
 use crate::world::World;
 use axum::http::Method;
-use std::path::Path;
 
 #[test]
 fn the_compatibility_page_is_what_the_route_table_prints() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/compatibility.md");
-    let printed = baton_api::compatibility();
-    if std::env::vars_os().any(|(key, _)| key == "UPDATE_DOCS") {
-        std::fs::write(&path, &printed).expect("docs can be written");
-    }
-    let kept = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(
-        kept == printed,
-        "docs/reference/compatibility.md is not what the route table prints; run this test with UPDATE_DOCS=1"
+    generated::check(
+        "docs/reference/compatibility.md",
+        &baton_api::compatibility(),
     );
 }
 

@@ -9,7 +9,11 @@ mod clients;
 mod compute;
 mod contract;
 mod docs;
+#[path = "../../../tests/contract/generated.rs"]
+mod generated;
 mod lists;
+mod locks;
+mod metrics;
 mod nodes;
 mod objects;
 mod passthru;

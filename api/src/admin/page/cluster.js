@@ -2,32 +2,35 @@
 
 import { ask, bytes, confirm, count, drawer, el, heading, node, section, span, table, tag, trouble } from './draw.js';
 
-const ROLES = [['Host'], ['Role'], ['State'], ['Version'], ['Nodes', 'number'], ['Group'], ['Rack'], ['Log behind', 'number'], ['Last heard', 'number'], ['Address', 'mono']];
-const LOCKS = [['Node'], ['Work'], ['Conductor'], ['For', 'number'], ['Time limit'], ['Request', 'mono'], ['', 'number']];
+const ROLES = [['Host'], ['Role'], ['State'], ['Version'], ['Feature level', 'number'], ['Nodes', 'number'], ['Group'], ['Rack'], ['Log lag', 'number'], ['Last contact', 'number'], ['Address', 'mono']];
+const LOCKS = [['Node'], ['Operation'], ['Step'], ['Conductor'], ['Age', 'number'], ['Deadline'], ['Request', 'mono'], ['', 'number']];
 
 const member = (members) => (one) => [
-  [one.host ?? `conductor ${one.id}`, one.id === members.me && el('span', { class: 'sub' }, 'this one')],
-  tag(one.leader ? 'leader' : one.role ?? 'no member', one.leader && 'leader'),
+  [one.host ?? `conductor ${one.id}`, one.id === members.me && el('span', { class: 'sub' }, 'this conductor')],
+  tag(one.leader ? 'leader' : one.role ?? 'not a member', one.leader && 'leader'),
   tag(one.status ?? 'not started', { down: 'bad', draining: 'warn' }[one.status]),
-  one.version ?? '–',
+  one.version ?? '–', one.feature_level ?? '–',
   count(one.nodes), one.conductor_group || '–', one.rack || '–',
   one.behind === null ? '–' : count(one.behind), one.leader ? '–' : span(one.heard_ms), one.address ?? '–'];
 
 const breakLock = async (lock) => {
   const name = lock.name ?? lock.node;
   const reason = await confirm('Break this lock?',
-    `${lock.holder} works on ${name} (${lock.purpose}) since ${span(lock.age_ms)}. It cannot command the machine any more, and the work fails with your reason.`,
+    [el('p', {}, `${lock.holder} has held the lock of ${name} for ${span(lock.age_ms)} (${lock.purpose}). The operation fails with your reason.`),
+      lock.break_warning ? el('p', { class: 'bad-text' }, lock.break_warning) : ''],
     'Break the lock', true);
   if (!reason) return;
   try {
-    await ask(`/admin/v1/nodes/${encodeURIComponent(lock.node)}/lock/break`, 'POST', { intent: lock.intent, reason });
+    const { warning } = await ask(`/admin/v1/nodes/${encodeURIComponent(lock.node)}/lock/break`, 'POST', { intent: lock.intent, reason });
+    // The job may have started while the dialog was open.
+    if (warning) trouble(`${name}: ${warning}`);
   } catch (error) {
     trouble(error.message);
   }
 };
 
 const lock = (one) => [
-  node(one.name ?? one.node), [one.purpose, el('span', { class: 'sub' }, one.action)], one.holder, span(one.age_ms),
+  node(one.name ?? one.node), [one.purpose, el('span', { class: 'sub' }, one.action)], one.step ?? '–', one.holder, span(one.age_ms),
   one.overdue ? el('span', { class: 'bad-text' }, 'exceeded') : `in ${span(one.remaining_ms)}`,
   one.request_id ? `${one.request_id.slice(0, 12)}…` : '–',
   el('button', { class: 'danger', type: 'button', onclick: () => breakLock(one) }, 'Break')];
@@ -39,13 +42,13 @@ export const cluster = ({ root }) => {
   return {
     async refresh(members) {
       const [own, locks] = await Promise.all([ask('/admin/v1/cluster'), ask('/admin/v1/locks')]);
-      parts[0].replaceChildren(section('Conductors', `log ${count(own.last_log)}, applied ${count(own.applied)} · ${bytes(own.disk_bytes)} on disk`,
+      parts[0].replaceChildren(section('Conductors', `feature level ${members.feature_level} · log ${count(own.last_log)}, applied ${count(own.applied)} · ${bytes(own.disk_bytes)} on disk`,
         table(ROLES, members.members.map(member(members)), 'No conductor is known.')));
       const shown = locks.locks.slice(0, 50);
       const minute = Math.floor(Date.now() / 60000);
-      drawLocks([minute, shown.map((one) => [one.node, one.intent, one.overdue])], () => parts[1].replaceChildren(
+      drawLocks([minute, shown.map((one) => [one.node, one.intent, one.overdue, one.step, one.break_warning])], () => parts[1].replaceChildren(
         section('Locks', locks.total > 50 ? `the oldest 50 of ${count(locks.total)}` : null,
-          table(LOCKS, shown.map(lock), 'No work holds a lock.'))));
+          table(LOCKS, shown.map(lock), 'No node is locked.'))));
     },
   };
 };

@@ -12,7 +12,7 @@ const VERBS = {
 };
 
 /** Where Ironic's word does not say what a button does. */
-const LABELS = { active: 'Deploy again', deleted: 'Remove the instance' };
+const LABELS = { active: 'Deploy again', deleted: 'Undeploy' };
 
 const fact = (name, ...value) => [el('dt', {}, name), el('dd', {}, value)];
 
@@ -55,7 +55,7 @@ export const machine = ({ root, rest: name }) => {
   const title = el('h1', {}, name);
   const drawButtons = drawer();
   const found = el('dl', { class: 'facts' });
-  const inspected = section('Hardware', 'as the last inspection found it', found);
+  const inspected = section('Hardware', 'from the last inspection', found);
   inspected.hidden = true;
   const drawHardware = drawer();
   const readings = sensors();
@@ -66,7 +66,7 @@ export const machine = ({ root, rest: name }) => {
   const act = (text, method, where, body, needsReason) => el('button', {
     type: 'button',
     onclick: async () => {
-      const agreed = await confirm(`${text}?`, `This concerns ${name}.`, text, needsReason);
+      const agreed = await confirm(`${text}?`, `This applies to node ${name}.`, text, needsReason);
       if (!agreed) return;
       try {
         await ask(where, method, needsReason ? { reason: agreed } : body);
@@ -80,7 +80,7 @@ export const machine = ({ root, rest: name }) => {
     if (!other) return compared.replaceChildren();
     try {
       const both = await Promise.all([ask(path), ask(`/v1/nodes/${encodeURIComponent(other)}`)]);
-      compared.replaceChildren(table([['Field', 'mono'], [name, 'mono wrap'], [other, 'mono wrap']], differences(...both), 'They are alike.'));
+      compared.replaceChildren(table([['Field', 'mono'], [name, 'mono wrap'], [other, 'mono wrap']], differences(...both), 'No differences.'));
     } catch (error) {
       compared.replaceChildren(el('p', { class: 'none' }, error.message));
     }
@@ -92,7 +92,7 @@ export const machine = ({ root, rest: name }) => {
     el('section', {}, title, facts, buttons),
     ...parts.roots,
     serial.root,
-    section('What was done and seen', null, timeline),
+    section('Timeline', null, timeline),
     readings.root,
     section('History', null, history),
     inspected,
@@ -126,14 +126,14 @@ export const machine = ({ root, rest: name }) => {
       const tone = state.includes('failed') || state === 'error' ? 'bad' : '';
       title.textContent = node.name ?? node.uuid;
       facts.replaceChildren(...[
-        fact('State', tag(state, tone), node.target_provision_state && ` on the way to ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
-        fact('Power', node.power_state ?? 'unknown', node.target_power_state && ` on the way to ${node.target_power_state}`,
+        fact('State', tag(state, tone), node.target_provision_state && `, target ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
+        fact('Power', node.power_state ?? 'unknown', node.target_power_state && `, target ${node.target_power_state}`,
           live?.confirmed_age_ms != null && `, read ${span(live.confirmed_age_ms)} ago`),
         known.health && fact('Health', healthTag(known.health)),
-        node.maintenance && fact('Maintenance', tag(node.fault ?? 'set by hand', 'warn'), ` ${reason ?? ''}`),
-        lock && fact('Doing', `${lock.purpose} (${lock.action}) for ${span(lock.age_ms)}`,
-          lock.overdue ? ', beyond its time limit' : `, at most ${span(lock.remaining_ms)} more`),
-        live?.waiting_for && fact('Waits for', live.waiting_for),
+        node.maintenance && fact('Maintenance', tag(node.fault ?? 'set manually', 'warn'), ` ${reason ?? ''}`),
+        lock && fact('Operation', `${lock.purpose} (${lock.action}${lock.step ? `, step ${lock.step}` : ''}) for ${span(lock.age_ms)}`,
+          lock.overdue ? ', past its deadline' : `, deadline in ${span(lock.remaining_ms)}`),
+        live?.waiting_for && fact('Waiting for', live.waiting_for),
         cause && fact('Cause', cause),
         node.last_error && fact('Last error', rest(node.last_error)),
         known.login_refused && fact('Login', `refused for user ${known.login_refused.username}; correct driver_info, or end the maintenance to try again`),
@@ -158,9 +158,9 @@ export const machine = ({ root, rest: name }) => {
         const took = next && Date.parse(next.at) - Date.parse(at);
         return el('li', {}, el('time', { datetime: at }, new Date(at).toLocaleTimeString()), ` ${what}`,
           took >= 1000 && el('span', { class: 'sub' }, span(took), el('span', { class: 'bar', width: `${(100 * took) / all}%` })));
-      }) : [el('li', {}, 'Nothing since this conductor manages the node.')]));
-      history.replaceChildren(table([['When'], ['What'], ['User'], ['Event', 'wrap']],
-        (events?.history ?? []).slice(-20).reverse().map((one) => [`${since(one.created_at)} ago`, one.event_type, one.user ?? '–', one.event ?? '']), events ? 'Nothing was recorded.' : refused));
+      }) : [el('li', {}, 'No events since this conductor took over the node.')]));
+      history.replaceChildren(table([['Time'], ['Type'], ['User'], ['Event', 'wrap']],
+        (events?.history ?? []).slice(-20).reverse().map((one) => [`${since(one.created_at)} ago`, one.event_type, one.user ?? '–', one.event ?? '']), events ? 'No history entries.' : refused));
     },
   };
 };
