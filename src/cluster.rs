@@ -31,8 +31,8 @@ pub(crate) enum ClusterCommand {
     Join {
         #[command(flatten)]
         config: ConfigArgs,
-        /// A member to enter through, as `host:port` of its `[cluster] listen`; several may be given. Without one,
-        /// `[cluster] join` and `peers` are taken.
+        /// Address of an existing member, as in its `[cluster] listen`. Can be repeated. Default:
+        /// `[cluster] join` and `peers`.
         #[arg(long, value_name = "HOST:PORT")]
         via: Vec<String>,
     },
@@ -42,7 +42,7 @@ pub(crate) enum ClusterCommand {
     Restore {
         #[command(flatten)]
         config: ConfigArgs,
-        /// The backup.
+        /// The backup file.
         file: PathBuf,
     },
     /// Print a new key for `encryption_key_file`.
@@ -52,16 +52,17 @@ pub(crate) enum ClusterCommand {
         /// Host names of the conductors, as in their `[DEFAULT] host`.
         #[arg(required = true, value_name = "HOST")]
         hosts: Vec<String>,
-        /// Another name or address under which clients reach each of them, such as that of a load balancer. May be repeated.
+        /// Subject alternative name for every certificate, such as the name or address of a load
+        /// balancer. Can be repeated.
         #[arg(long = "also", value_name = "NAME")]
         shared: Vec<String>,
-        /// Where to write. If `ca.pem` and `ca.key` are there already, they sign.
+        /// Output directory. If it contains `ca.pem` and `ca.key`, this CA signs the certificates.
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
-        /// How long the conductors' certificates are valid.
+        /// Validity of the conductors' certificates, in days.
         #[arg(long, default_value_t = 1825, value_parser = clap::value_parser!(u16).range(1..=7300))]
         days: u16,
-        /// How long a new authority is valid.
+        /// Validity of a new CA certificate, in days.
         #[arg(long, default_value_t = 7300, value_parser = clap::value_parser!(u16).range(1..=14600))]
         ca_days: u16,
     },
@@ -70,7 +71,7 @@ pub(crate) enum ClusterCommand {
 /// Which configuration.
 #[derive(Debug, Args)]
 pub(crate) struct ConfigArgs {
-    /// The configuration file. Default: `/etc/baton/baton.toml`, if you may read it.
+    /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
 }

@@ -5,7 +5,7 @@ use clap::Command;
 /// Each command is in one of them; a test sees to that.
 const GROUPS: [(&str, &[&str]); 5] = [
     (
-        "Look at machines",
+        "Inspect the fleet",
         &["status", "top", "nodes", "node", "console"],
     ),
     ("Change machines", &["power", "baseline", "lock", "import"]),
@@ -47,5 +47,5 @@ pub(crate) fn template(all: &Command) -> String {
     }
     text + "\nOptions:\n{options}\n\nExamples:\n  "
         + &EXAMPLES.join("\n  ")
-        + "\n\n`baton help COMMAND` says more."
+        + "\n\nRun `baton help COMMAND` for details."
 }

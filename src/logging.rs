@@ -15,7 +15,9 @@ pub(crate) struct LogLevel(reload::Handle<Targets, Registry>);
 impl LogLevel {
     /// Sets the filter, such as `info` or `info,baton_bmc=debug`.
     pub(crate) fn set(&self, filter: &str) -> anyhow::Result<()> {
-        self.0.reload(parse(filter)?).context("the log is gone")
+        self.0
+            .reload(parse(filter)?)
+            .context("the logger has stopped")
     }
 }
 

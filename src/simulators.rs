@@ -10,7 +10,7 @@ use baton_compute_sim::{ComputeSimArgs, Simulator, section};
 /// Serves simulated BMCs.
 pub(crate) async fn bmc_sim(args: BmcSimArgs) -> anyhow::Result<()> {
     let started = args.start().await;
-    let (farm, text) = started.context("the simulator does not start")?;
+    let (farm, text) = started.context("could not start the simulator")?;
     let mut stop = StopSignal::listen()?;
     print(&text);
     stop.received().await;
@@ -36,7 +36,7 @@ pub(crate) async fn dev(args: DevArgs) -> anyhow::Result<()> {
     let started = Simulator::start(([127, 0, 0, 1], ports.compute()).into()).await;
     let compute = started.context("could not start the simulated compute service")?;
     print(&format!(
-        "compute        simulated; it hears of power changes of nodes with an instance; http://{}/control/events",
+        "compute        simulated; it receives the power events of nodes with an instance; http://{}/control/events",
         compute.address()
     ));
     let nova = section(&compute.auth_url());

@@ -47,8 +47,9 @@ impl Process {
         let services = services(config)?;
         let drives = DriveKeeper::new(config, env.clock.clone(), services.swift.clone());
         let drives = drives.map_err(anyhow::Error::msg)?;
-        let certificates = Certificates::load(config)
-            .context("a listener cannot speak TLS (cert_file and key_file of [api] or [admin])")?;
+        let certificates = Certificates::load(config).context(
+            "could not set up TLS for a listener (cert_file and key_file of [api] or [admin])",
+        )?;
         let policy = Policy::load(config)?;
         for warning in policy.warnings() {
             tracing::warn!(warning, "warning about the configuration");
@@ -149,7 +150,7 @@ impl Process {
             "this conductor has stopped, but the others have not confirmed that it has left the cluster; run `baton \
              cluster status` on another one",
         )?;
-        tracing::info!(data = %aside.display(), "left the cluster; moved the data directory aside");
+        tracing::info!(data = %aside.display(), "left the cluster; renamed the data directory");
         Ok(())
     }
 
@@ -177,11 +178,11 @@ async fn on<T: Send + 'static>(
     runtime
         .spawn(future)
         .await
-        .context("a starting task panicked")?
+        .context("a startup task panicked")?
 }
 
 async fn start_bmc(config: &Config, env: &Env, runtime: &Handle) -> anyhow::Result<BmcClient> {
-    Vendor::check().context("the vendor files of this build do not read")?;
+    Vendor::check().context("could not parse the built-in vendor files")?;
     let redfish = RedfishConfig::from(config);
     let entropy = env.entropy.clone();
     let ipmi = IpmiSettings::from(&config.ipmi);

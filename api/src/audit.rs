@@ -188,7 +188,7 @@ pub fn check(files: &[PathBuf]) -> Result<u64, String> {
             let place = format!("{}:{}", path.display(), number + 1);
             let text = text.map_err(failed)?;
             let line = serde_json::from_str::<Map<String, Value>>(&text);
-            let mut line = line.map_err(|_| format!("{place}: this is no line of an audit log"))?;
+            let mut line = line.map_err(|_| format!("{place}: not an audit log entry"))?;
             let hash = line.remove("hash");
             if hash != Some(hash_of(&line).into()) {
                 return Err(format!("{place}: this line was changed"));
@@ -259,7 +259,7 @@ mod tests {
         for (wrong, word) in [
             (text.replace("/v1/nodes/b", "/v1/nodes/x"), "changed"),
             (format!("{}\n{}\n", lines[0], lines[2]), "removed"),
-            (format!("{text}hello\n"), "no line"),
+            (format!("{text}hello\n"), "not an audit log entry"),
         ] {
             std::fs::write(&path, wrong).expect("written");
             let told = check(std::slice::from_ref(&path)).expect_err("noticed");

@@ -160,7 +160,7 @@ impl Client {
         };
         // Without the query, which may hold a signature.
         let place = path.split('?').next().unwrap_or_default();
-        let what = format!("{method} {}{place} was not answered", self.base);
+        let what = format!("{method} {}{place} got no response", self.base);
         match timeout(LIMIT, exchange).await {
             Ok(answer) => answer.map_err(ClientError::because(what)),
             Err(late) => Err(ClientError::because(what)(late)),
@@ -178,7 +178,7 @@ impl Client {
         }
         let request = self.request(&Method::GET, path, Bytes::new());
         let answer = timeout(LIMIT, self.http.request(request)).await;
-        let unanswered = || format!("{} did not answer", self.base);
+        let unanswered = || format!("{} did not respond", self.base);
         let answer = answer
             .map_err(ClientError::because(unanswered()))?
             .map_err(ClientError::because(unanswered()))?;
@@ -205,7 +205,7 @@ impl Client {
             fs::rename(&draft, file).await?;
             Ok::<_, Box<dyn Error + Send + Sync>>(bytes)
         };
-        let what = format!("could not write all of the answer to {}", file.display());
+        let what = format!("could not write the whole response to {}", file.display());
         save.await.map_err(ClientError::because(what))
     }
 }

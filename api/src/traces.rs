@@ -29,12 +29,12 @@ pub async fn export(config: Config, mut ended: Receiver<EndedWork>) {
         let answer = collector.send(Method::POST, "/v1/traces", Some(traces));
         let trouble = match answer.await {
             Ok((200..=299, _)) => None,
-            Ok((status, _)) => Some(format!("it answers {status}")),
+            Ok((status, _)) => Some(format!("it responded with {status}")),
             Err(error) => Some(error.to_string()),
         };
         // Once for each outage.
         if let Some(error) = trouble.as_deref().filter(|_| was_well) {
-            tracing::warn!(%error, "the collector of `log.otlp_endpoint` does not take traces");
+            tracing::warn!(%error, "the collector of `log.otlp_endpoint` does not accept traces");
         }
         was_well = trouble.is_none();
     }

@@ -21,30 +21,33 @@ const READS_AT_ONCE: usize = 50;
 /// What is compared, and whether it is changed.
 #[derive(Debug, clap::Args)]
 pub struct BaselineArgs {
-    /// Names of nodes, such as `rack1-*`, and words that they have to fit, such as `state=available`. Default without `--apply`: all.
+    /// Node names or patterns, such as `rack1-*`, and filters, such as `state=available`. Default
+    /// without `--apply`: all nodes.
+    #[arg(value_name = "SELECTOR")]
     select: Vec<String>,
     /// Show only this baseline.
     #[arg(long)]
     runbook: Option<String>,
-    /// Ask the BMCs first, to find what was changed at the machines.
+    /// Read the current values from the BMCs first, to detect drift.
     #[arg(long)]
     read: bool,
-    /// Ask the BMCs, show the differences, and run this runbook on the machines that differ. They restart.
+    /// Read the current values, show the differences, and run this runbook on the machines that
+    /// differ. They reboot.
     #[arg(long, value_name = "RUNBOOK", conflicts_with_all = ["runbook", "json", "output"])]
     apply: Option<String>,
-    /// Also change active machines that are not named.
+    /// Include active machines that are selected by a pattern or filter.
     #[arg(long, requires = "apply", conflicts_with = "runbook")]
     active: bool,
-    /// Only show what would change.
+    /// Show what would change and change nothing.
     #[arg(long, requires = "apply", conflicts_with = "runbook")]
     dry_run: bool,
-    /// Do not ask before machines are changed.
+    /// Skip the confirmation prompt.
     #[arg(long, short, requires = "apply", conflicts_with = "runbook")]
     yes: bool,
-    /// Machines that are changed at the same time.
+    /// Maximum number of machines that are changed concurrently.
     #[arg(long, value_name = "N", default_value_t = 5)]
     at_once: usize,
-    /// Failures that are tolerated. After one more, no further machine is changed.
+    /// Number of failures to tolerate. After one more, no further machine is changed.
     #[arg(long, value_name = "N", default_value_t = 0)]
     failures: usize,
 }
@@ -167,12 +170,12 @@ impl Operator {
             || now["protected"] != node.is_protected
         {
             return Err(ClientError::new(
-                "left alone: its state has changed since it was selected",
+                "skipped: its state has changed since it was selected",
             ));
         }
         if self.steps_of(runbook).await? != *steps {
             return Err(ClientError::new(
-                "left alone: the runbook has changed since the question",
+                "skipped: the runbook has changed since the confirmation",
             ));
         }
         let matches = async || {
@@ -184,9 +187,7 @@ impl Operator {
         }
         if is_available {
             if !now["instance_uuid"].is_null() {
-                return Err(ClientError::new(
-                    "left alone: it is reserved for an instance",
-                ));
+                return Err(ClientError::new("skipped: it is reserved for an instance"));
             }
             self.provision_until(node, json!({"target": "manage"}), "manageable")
                 .await?;
@@ -222,7 +223,7 @@ impl Operator {
         let select = args.select.join(" ");
         if args.apply.is_some() && select.trim().is_empty() {
             return Err(ClientError::new(
-                "nothing is selected; `*` selects all nodes of the baseline",
+                "the selector is empty; `*` selects all nodes of the baseline",
             ));
         }
         let runbook = args.apply.as_deref().or(args.runbook.as_deref());
@@ -249,7 +250,7 @@ impl Operator {
             }
             report = self.compare(runbook, &select).await?;
         } else if !json && report["total"] != 0 {
-            warn("these are recorded values; --read finds what was changed at the machines");
+            warn("these are recorded values; --read gets the current ones from the BMCs");
         }
         let all = list(&report["baselines"]);
         if report["total"] != all.len() {
@@ -303,12 +304,12 @@ impl Operator {
         });
         for (why, names) in left {
             tell(&format!(
-                "left out, {why}: {}",
+                "skipped, {why}: {}",
                 words::names(&names, names.len() as u64)
             ));
         }
         if nodes.is_empty() {
-            tell("no machine is to be changed");
+            tell("no machine needs a change");
             return Ok(());
         }
         let names: Value = nodes.iter().map(|node| node.name.as_str()).collect();
@@ -323,12 +324,12 @@ impl Operator {
             );
         }
         if args.dry_run {
-            tell("nothing was done");
+            tell("nothing was changed");
             return Ok(());
         }
         let steps = self.steps_of(&runbook).await?;
         if !args.yes && !confirm(&question(&format!("run {runbook} and restart"), &nodes)) {
-            return Err(ClientError::new("nothing was done"));
+            return Err(ClientError::new("nothing was changed"));
         }
         let pace = Pace {
             at_once: args.at_once,

@@ -37,7 +37,7 @@ impl Pace {
             .for_each_concurrent(self.at_once.max(1), &one)
             .await;
         let (all, done, failed) = (nodes.len(), done.get(), failed.get());
-        let result = format!("{done} of {all} machines are done");
+        let result = format!("{done} of {all} machines succeeded");
         if failed > self.failures_max {
             return Err(ClientError::new(format!(
                 "stopped after {failed} failures: {result}"

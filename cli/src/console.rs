@@ -30,13 +30,14 @@ pub struct ConsoleArgs {
     /// Enable the console first. It stays enabled.
     #[arg(long)]
     enable: bool,
-    /// Send no keys.
+    /// Do not send keyboard input.
     #[arg(long)]
     read_only: bool,
-    /// Print the kept lines that contain this text, and end. An empty text finds all.
+    /// Print the lines of the console history that contain this text, and exit. An empty text
+    /// matches every line.
     #[arg(long, value_name = "TEXT")]
     search: Option<String>,
-    /// The key that leaves, together with Ctrl.
+    /// Escape key: Ctrl and this key detach from the console.
     #[arg(long, value_name = "KEY", default_value = "]", value_parser = control_key)]
     escape: u8,
 }
@@ -115,15 +116,16 @@ impl Operator {
             return Ok(());
         }
         let first = self.get(&format!("{path}/output")).await?;
-        let mut ended = signal(SignalKind::terminate())
-            .map_err(ClientError::because("cannot watch for signals".to_owned()))?;
+        let mut ended = signal(SignalKind::terminate()).map_err(ClientError::because(
+            "could not install the signal handlers".to_owned(),
+        ))?;
         let raw = RawMode::enter();
         let key = if raw.is_some() {
             char::from(args.escape + b'@')
         } else {
             'C'
         };
-        notice(&format!("console of {node}; Ctrl-{key} leaves"));
+        notice(&format!("console of {node}; press Ctrl-{key} to detach"));
         let (mut keys, left) = keyboard(args.escape);
         let last = RefCell::new(first);
         let typing = async {
@@ -166,7 +168,7 @@ impl Operator {
         loop {
             let output = last.borrow().clone();
             if output["restarted"] == true {
-                notice("the console has started again: the node has another conductor or tenant");
+                notice("the console was restarted: the node has another conductor or tenant");
             }
             if output["problem"] != problem {
                 problem = output["problem"].clone();

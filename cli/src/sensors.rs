@@ -52,7 +52,7 @@ pub(super) fn lines(told: &Value) -> Vec<String> {
     }
     lines.extend(told["problem"].as_str().map(str::to_owned));
     if told["reading"] == true {
-        lines.push("being read; ask again in a moment".to_owned());
+        lines.push("reading; try again in a moment".to_owned());
     }
     lines
 }
@@ -63,7 +63,7 @@ pub(super) fn events(told: &Value) -> Vec<String> {
     let mut lines = Vec::from_iter(
         log["total"]
             .as_u64()
-            .map(|total| format!("{total} in the log of the BMC")),
+            .map(|total| format!("{total} in the event log of the BMC")),
     );
     for (row, entry) in list(&log["entries"]).iter().enumerate() {
         if row < NEWEST_MAX || entry["severity"] == "Critical" {

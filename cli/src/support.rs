@@ -62,7 +62,7 @@ pub(super) async fn write(
     }
     writeln!(out, "{all:#}").map_err(cannot())?;
     Ok(format!(
-        "{name} has names, addresses and what machines printed, but none of baton's passwords; look at it before you send it"
+        "{name} contains names, addresses and console output, but none of baton's passwords; review it before you share it"
     ))
 }
 

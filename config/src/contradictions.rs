@@ -113,7 +113,7 @@ const RULES: &[Contradiction] = &[
         ],
         find: |config| {
             (config.uses_swift() && config.swift_login().is_none()).then(|| {
-                "`agent.deploy_logs_storage_backend` or `deploy.configdrive_use_object_store` needs Swift, and baton has no login \
+                "`agent.deploy_logs_storage_backend` or `deploy.configdrive_use_object_store` needs Swift, and baton has no credentials \
                  there: set `[swift]`, or use `[s3]`"
                     .to_owned()
             })

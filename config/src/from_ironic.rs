@@ -66,8 +66,9 @@ fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
         }
     }
     let names = files.names().join(", ");
-    let mut toml =
-        format!("# From {names}. What baton does not take is a comment with the reason.\n");
+    let mut toml = format!(
+        "# From {names}. Options that were not converted are commented out, each with the reason.\n"
+    );
     for (name, rows) in sections {
         let is_used = rows.iter().any(|row| row.assignment.is_some());
         let mark = if is_used { "" } else { "# " };
@@ -109,7 +110,7 @@ fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str
     match (section, key) {
         ("api", "public_endpoint") | ("deploy", "http_url") => {
             return left(
-                "leads to Ironic; set the address of baton, if it is not the one that it listens on",
+                "points to Ironic; set the address of baton, if it is not the one that it listens on",
             );
         }
         ("DEFAULT", "host") | ("api", "host_ip") => {
@@ -118,7 +119,7 @@ fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str
         _ => {}
     }
     if raw == Raw::Unset {
-        notes.push("nothing is left of it".to_owned());
+        notes.push("baton supports none of its values".to_owned());
         return left(&notes.join("; "));
     }
     let known = config.section_mut(section);
@@ -159,7 +160,7 @@ fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
         let own = own.filter(|_| may_stay);
         match own.or(found) {
             Some(found) if found == name => {}
-            Some(found) => notes.push(format!("`{found}` in place of `{name}`")),
+            Some(found) => notes.push(format!("`{found}` instead of `{name}`")),
             None => notes.push(format!("baton does not have `{name}`")),
         }
         own.into_iter().chain(found).map(Raw::from)

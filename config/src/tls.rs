@@ -94,7 +94,7 @@ pub fn authorities(path: &Path) -> Result<RootCertStore, CertificateError> {
     match roots.add_parsable_certificates(found.filter_map(Result::ok)) {
         (0, _) => Err(CertificateError::unusable(
             path,
-            "it holds no CA certificate",
+            "it contains no CA certificate",
         )),
         _ => Ok(roots),
     }

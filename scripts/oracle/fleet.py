@@ -65,8 +65,8 @@ try:
     known = ("--driver-info", str(secrets))
 
     told = run(*known)
-    assert f"{len(names)} of {len(names)} nodes can be moved; nothing was done" in told and here() == 0
-    assert "idrac-00: available; driver: redfish in place of idrac" in told
+    assert f"{len(names)} of {len(names)} nodes can be moved; nothing was changed" in told and here() == 0
+    assert "idrac-00: available; driver: redfish instead of idrac" in told
 
     # Somebody presses Ctrl-C in the middle, and goes on later.
     interrupted = subprocess.Popen(command(*known, "--move"))

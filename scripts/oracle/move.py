@@ -53,10 +53,10 @@ ask(ironic, "POST", "/v1/runbooks", {"name": "CUSTOM_R", "steps": steps})
 switch(ironic, "used", "power off")
 
 told = run(fails=True)
-assert "hidden: cannot be moved: Ironic does not tell its passwords" in told and "nothing was done" in told
+assert "hidden: cannot be moved: Ironic masks its passwords" in told and "nothing was changed" in told
 assert node(baton, "used") is None and not node(ironic, "used")["maintenance"]
 
-assert "deploy templates that would come along: 1" in told and "runbooks that would come along: 1" in told
+assert "deploy templates that would be copied: 1" in told and "runbooks that would be copied: 1" in told
 run("--move", "new", "idle", "ready", "used")
 assert ask(baton, "GET", "/v1/deploy_templates/CUSTOM_T") and ask(baton, "GET", "/v1/runbooks/CUSTOM_R")
 states = {"new": "enroll", "idle": "manageable", "ready": "available", "used": "active"}
@@ -70,7 +70,7 @@ for name, state in states.items():
     addresses = [[port["address"] for port in found] for found in ports]
     assert addresses[0] == addresses[1] and len(addresses[0]) == 1, addresses
     assert there["maintenance"] and there["maintenance_reason"] == "moved to baton"
-assert "was moved before" in run("--move", "used")
+assert "already moved" in run("--move", "used")
 assert "it stays with Ironic" in run("--move", "broken", fails=True)
 assert node(baton, "broken") is None and not node(ironic, "broken")["maintenance"]
 

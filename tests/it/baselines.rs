@@ -65,17 +65,17 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
         &[row, "Colour (missing) red", "recorded: sim-00000"],
     );
     baton("--json", true, &[r#""not_compared": [ "SetupPwd" ]"#]);
-    baton("--apply CUSTOM_WEB", false, &["nothing is selected"]);
+    baton("--apply CUSTOM_WEB", false, &["the selector is empty"]);
     baton(
         "--apply CUSTOM_WEB * --dry-run",
         true,
-        &["nothing was done"],
+        &["nothing was changed"],
     );
     let left = [row, "--active): sim-00003", "maintenance: sim-00005"];
     baton(
         "--apply CUSTOM_WEB sim-00005",
         true,
-        &["no machine is to be changed"],
+        &["no machine needs a change"],
     );
     baton("--apply CUSTOM_WEB *", true, &left);
     reaches("sim-00004", "available");
@@ -122,7 +122,7 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
     baton(
         "--apply CUSTOM_WEB sim-00004",
         true,
-        &["untold (missing)", "no machine is to be changed"],
+        &["untold (missing)", "no machine needs a change"],
     );
 
     // No step brings this version, so the second machine is not tried.

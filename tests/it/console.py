@@ -38,7 +38,7 @@ with sync_playwright() as playwright:
     before = termios.tcgetattr(terminal)
     running = subprocess.Popen(command, stdin=terminal, stdout=terminal, stderr=terminal)
     try:
-        wait_for("Ctrl-] leaves")
+        wait_for("Ctrl-] to detach")
         screen = page.get_by_role("application")
         screen.press_sequentially("\nls /boot")
         wait_for("login: ls /boot")
@@ -54,5 +54,5 @@ with sync_playwright() as playwright:
     expect(page.get_by_role("cell", name=MARKUP)).to_be_visible()
     page.goto(f"{base}/#/node/sim-00001")
     page.get_by_role("button", name="Enable the console").click()
-    expect(page.get_by_role("link", name="Open the screen")).to_have_attribute("href", re.compile("/irc.html$"))
+    expect(page.get_by_role("link", name="Open the console")).to_have_attribute("href", re.compile("/irc.html$"))
 assert "simulated login: ls /boot" in subprocess.check_output([*command, "--search", "ls /"], text=True)

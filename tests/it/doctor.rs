@@ -43,7 +43,7 @@ fn a_node_that_cannot_be_deployed_is_told_with_every_reason() {
     let told: Value = serde_json::from_str(&told).expect("JSON");
     assert_eq!(told["summary"]["nodes"], 2);
     let (is_well, told) = run(&["top"]);
-    assert!(is_well && told.contains("running work"), "{told}");
+    assert!(is_well && told.contains("running operations"), "{told}");
     dev.stop();
 }
 
@@ -78,7 +78,7 @@ fn a_recorded_machine_can_be_served_again_and_looks_the_same() {
     let ended = record();
     let told = String::from_utf8_lossy(&ended.stdout);
     assert!(
-        ended.status.success() && told.contains("resources are in"),
+        ended.status.success() && told.contains("resources in"),
         "{told}"
     );
     assert!(

@@ -104,7 +104,7 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
 
     // The leadership is moved from anywhere.
     let moved = all[4].cluster_ok(&["transfer-leader", "c3"]);
-    assert!(moved.contains("leads now"), "{moved}");
+    assert!(moved.contains("is the leader now"), "{moved}");
     let leads = |host: &str| {
         let status = status(&all[5])?;
         let members = status["members"].as_array()?.clone();
@@ -172,7 +172,7 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
     let file = dir.path().join("backup");
     let path = file.display().to_string();
     let saved = all[0].cluster_ok(&["backup", &path]);
-    assert!(saved.contains("bytes are in"), "{saved}");
+    assert!(saved.contains(" bytes to "), "{saved}");
     assert_private(&file);
     assert_private(&all[0].data());
     assert!(

@@ -102,7 +102,7 @@ with sync_playwright() as playwright:
     page.get_by_role("button", name=re.compile("^Node")).click()
     expect(rows.first).to_contain_text("sim-00009")
     page.goto(base + "/#/fleet?select=state%3Dbroken")
-    expect(page.locator("#view")).to_contain_text("no state is 'broken'")
+    expect(page.locator("#view")).to_contain_text("invalid state 'broken'")
     expect(page.locator("#offline")).to_be_hidden()
     # Whose MAC address is this?
     mac = json.loads(ask("/v1/nodes/sim-00004/ports"))["ports"][0]["address"]

@@ -139,7 +139,7 @@ fn of_conductors(admin: &Admin) -> Vec<Problem> {
     let report = admin.ports.cluster.report();
     if let Some(intruder) = report.intruder {
         problems.push(Problem {
-            what: format!("conductor of another cluster, {}, which takes this one for its own: both may command the same machines", intruder.cluster),
+            what: format!("conductor of another cluster, {}, which treats this conductor as a member: both clusters may control the same machines", intruder.cluster),
             count: 1,
             names: vec![intruder.host],
             help: "Stop baton there, or here if this cluster is the wrong one, and move its data directory away.",
@@ -159,7 +159,7 @@ fn of_conductors(admin: &Admin) -> Vec<Problem> {
         (
             ConductorStatus::Down,
             "conductor not up",
-            "Start it, or remove it for good with `baton cluster remove`.",
+            "Start it, or remove it permanently with `baton cluster remove`.",
         ),
         (
             ConductorStatus::Draining,
@@ -222,7 +222,7 @@ async fn silent(admin: &Admin) -> Option<Problem> {
     (count >= SILENT_MIN && count * 10 >= all).then(|| Problem {
         what: format!("BMC does not respond at the moment, of {all}"),
         count,
-        help: "Check the management network. `/admin/v1/bmcs` shows which conductors are concerned.",
+        help: "Check the management network. `/admin/v1/bmcs` shows which conductors are affected.",
         ..Problem::default()
     })
 }
@@ -259,7 +259,7 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
     }
     if overdue.count > 0 {
         let what = "lock beyond its time limit".to_owned();
-        let help = "`baton lock list` shows the work; `baton lock break` ends it.";
+        let help = "`baton lock list` shows the operation; `baton lock break` ends it.";
         problems.push(overdue.problem(what, Some("locked=yes".to_owned()), help));
     }
     problems.extend(silent(&admin).await);

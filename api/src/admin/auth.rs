@@ -25,7 +25,7 @@ pub enum AdminToken {
 }
 
 /// What is said of requests that need a token even if none is configured.
-pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the machine of this conductor, with its configuration \
+pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the host of this conductor, with its configuration \
                                       and as the same user, or set `[admin] token`.";
 
 /// Compares what callers show with the token.

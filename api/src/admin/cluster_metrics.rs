@@ -47,7 +47,7 @@ impl Collector for Fleet {
             ),
             (
                 "baton_cluster_has_intruder",
-                "Whether a conductor of another cluster takes this one for its own",
+                "Whether a conductor of another cluster treats this one as a member",
                 u64::from(report.intruder.is_some()),
             ),
             (

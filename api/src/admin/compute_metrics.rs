@@ -30,17 +30,17 @@ impl Collector for Numbers {
         let gauges = [
             (
                 "baton_compute_events_waiting",
-                "Power events of this conductor's nodes that the compute service has yet to be told",
+                "Power events of this conductor's nodes that are not yet delivered to Nova",
                 count(stats.depth),
             ),
             (
                 "baton_compute_events_in_flight",
-                "Power events in requests that are under way",
+                "Power events in requests that are in flight",
                 count(stats.in_flight),
             ),
             (
                 "baton_compute_failing",
-                "Whether the last request to the compute service failed",
+                "Whether the last request to Nova failed",
                 i64::from(stats.last_error.is_some()),
             ),
         ];
@@ -57,14 +57,14 @@ impl Collector for Numbers {
         ConstGauge::new(stats.oldest.as_secs_f64()).encode(oldest)?;
         let requests = encoder.encode_descriptor(
             "baton_compute_requests",
-            "Requests sent to the compute service",
+            "Requests sent to Nova",
             None,
             MetricType::Counter,
         )?;
         ConstCounter::new(stats.requests).encode(requests)?;
         let mut results = encoder.encode_descriptor(
             "baton_compute_event_results",
-            "Power events by what the compute service said to each, or why their request failed",
+            "Power events by Nova's result for the event, or by the error of their request",
             None,
             MetricType::Counter,
         )?;

@@ -64,7 +64,7 @@ impl Collector for Host {
         for (name, help, number) in [
             (
                 "baton_certificate_expiry_timestamp_seconds",
-                "When the first certificate of this conductor expires",
+                "Earliest expiry time of this conductor's certificates",
                 expiries.chain(self.cluster).min(),
             ),
             (

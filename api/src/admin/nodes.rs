@@ -64,7 +64,7 @@ pub(super) async fn show(
             | NodeAnswer::Done
             | NodeAnswer::Machine(_)
             | NodeAnswer::Console(_),
-        ) => (None, Some("no answer".to_owned())),
+        ) => (None, Some("no response".to_owned())),
         Err(error) => (None, Some(error.to_string())),
     };
     let now = admin.ports.env.clock.wall();

@@ -82,9 +82,9 @@ pub(super) fn operation(
     let parameters = parameters.chain(in_query.map(|name| parameter("query", name)));
     let error = json!({"error": "text"});
     let done = if answer.is_null() {
-        json!({"202": {"description": "It is being done."}})
+        json!({"202": {"description": "The request was accepted."}})
     } else {
-        json!({"200": {"description": "The answer.", "content": content(answer)}})
+        json!({"200": {"description": "The request succeeded.", "content": content(answer)}})
     };
     let mut operation = json!({
         "summary": purpose,
@@ -92,7 +92,7 @@ pub(super) fn operation(
         "responses": done,
     });
     operation["responses"]["default"] =
-        json!({"description": "Why it was not done.", "content": content(&error)});
+        json!({"description": "The request failed.", "content": content(&error)});
     if !body.is_null() {
         operation["requestBody"] = json!({ "content": content(body) });
     }

@@ -30,7 +30,7 @@ impl Collector for Freshness {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         let corrected = encoder.encode_descriptor(
             "baton_power_corrections",
-            "Machines that power sync has switched, since they were not in the recorded power state",
+            "Times that power sync has restored the recorded power state of a machine",
             None,
             MetricType::Counter,
         )?;
@@ -39,7 +39,7 @@ impl Collector for Freshness {
         let count = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         let mut nodes = encoder.encode_descriptor(
             "baton_power_state_nodes",
-            "Nodes of this conductor by who reads their power state",
+            "Nodes of this conductor by what polls their power state",
             None,
             MetricType::Gauge,
         )?;
@@ -55,7 +55,7 @@ impl Collector for Freshness {
         }
         let mut within = encoder.encode_descriptor(
             "baton_power_state_confirmed_within_nodes",
-            "Nodes whose power state was confirmed at most so many seconds ago",
+            "Nodes whose power state was confirmed within this number of seconds",
             None,
             MetricType::Gauge,
         )?;
@@ -67,7 +67,7 @@ impl Collector for Freshness {
         }
         let mut ages = encoder.encode_descriptor(
             "baton_power_state_age_seconds",
-            "Age of the last confirmed read of the power state",
+            "Quantiles of the time since the last successful power state read",
             None,
             MetricType::Gauge,
         )?;
@@ -86,12 +86,12 @@ impl Collector for Freshness {
             ),
             (
                 "baton_power_state_stale_nodes",
-                "Nodes whose power state is older than the threshold of the alarm",
+                "Nodes whose power state is older than the staleness threshold",
                 report.stale,
             ),
             (
                 "baton_power_state_stale_after_seconds",
-                "The threshold of the alarm",
+                "The staleness threshold",
                 self.0.stale_after().as_secs(),
             ),
         ] {

@@ -92,7 +92,7 @@ impl Trouble {
                 "Correct the user or the password in driver_info. If the BMC was corrected instead, run `baremetal node maintenance set`, then `unset`."
             }
             Self::Fault("power failure") => {
-                "Check the network and the power of the BMCs. The fault ends by itself when they respond."
+                "Check the network and the power of the BMCs. The fault clears automatically when they respond."
             }
             Self::Failed(state) if state == ProvisionState::CleanFailed.as_str() => {
                 "Correct the cause, end the maintenance, then run `baremetal node manage` and `provide`."
@@ -108,7 +108,7 @@ impl Trouble {
                 "`baton node NAME` shows the sensors that are not OK. Repair the machine, or set the node to maintenance until then."
             }
             Self::Fault(_) | Self::Failed(_) => {
-                "`baton node NAME` shows what happened. Correct the cause, and ask for the operation again."
+                "`baton node NAME` shows what happened. Correct the cause, and retry the operation."
             }
         }
     }

@@ -171,7 +171,7 @@ impl Cluster {
             }
         }
         Err(ApiError::conflict(format!(
-            "The {what} is changed by others all the time; {ATTEMPTS_MAX} attempts to apply this request to its newest state \
+            "The {what} keeps being modified concurrently; {ATTEMPTS_MAX} attempts to apply this request to its newest state \
              have failed. Please retry."
         )))
     }
@@ -256,7 +256,7 @@ impl Cluster {
             if reads.is_ok() || error.retry_after_s.is_some() {
                 return error;
             }
-            let text = format!("The BMC of node {} did not do what was asked.", node.id);
+            let text = format!("The BMC of node {} did not carry out the request.", node.id);
             ApiError::new(error.status, text)
         });
         match answer? {

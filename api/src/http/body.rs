@@ -66,7 +66,7 @@ impl Bodies {
             .is_some_and(|upper| fits(upper, BODY_BYTES_MAX));
         let _permit = if large_allowed && !small {
             let busy =
-                || ApiError::unavailable("Too many large requests at once; please retry.", 1);
+                || ApiError::unavailable("Too many concurrent large requests; please retry.", 1);
             Some(self.large.try_acquire().map_err(|_| busy())?)
         } else {
             None

@@ -109,7 +109,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
         let params = if row.path.contains('{') {
             RawPathParams::from_request_parts(parts, state)
                 .await
-                .map_err(|_| ApiError::bad("The path holds bytes that are not UTF-8."))?
+                .map_err(|_| ApiError::bad("The path is not valid UTF-8."))?
                 .iter()
                 .map(|(_, value)| value.to_owned())
                 .collect()

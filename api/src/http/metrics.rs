@@ -37,12 +37,12 @@ impl Metrics {
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register(
             "baton_api_requests",
-            "Requests answered by the public API",
+            "Requests handled by the Bare Metal API",
             self.requests.clone(),
         );
         registry.register(
             "baton_api_request_duration_seconds",
-            "Time from the end of a request's head to its reply",
+            "Time from receiving the request headers to the response",
             self.duration.clone(),
         );
     }

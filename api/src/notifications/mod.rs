@@ -274,13 +274,13 @@ async fn deliver(broker: &mut impl Broker, batch: &[Message]) -> usize {
         match broker.publish(batch).await {
             Ok(rejected) => {
                 if logged.is_some() {
-                    tracing::info!("RabbitMQ takes notifications again");
+                    tracing::info!("RabbitMQ accepts notifications again");
                 }
                 return rejected;
             }
             Err(error) if logged.as_ref() == Some(&error) => {}
             Err(error) => {
-                tracing::warn!(event = "notifications_failing", %error, "could not send notifications to RabbitMQ; trying again");
+                tracing::warn!(event = "notifications_failing", %error, "could not send notifications to RabbitMQ; retrying");
                 logged = Some(error);
             }
         }

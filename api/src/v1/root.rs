@@ -41,7 +41,7 @@ pub(crate) async fn versions(call: Call) -> Result<Reply, ApiError> {
     let version = version_object(&call.base);
     Ok(Reply::of(&json!({
         "name": "OpenStack Ironic API",
-        "description": "Bare Metal service, answered by baton: an actor-based conductor cluster for bare-metal fleets.",
+        "description": "Bare Metal service, provided by baton: an actor-based conductor cluster for bare-metal fleets.",
         "default_version": version,
         "versions": [version],
     })))

@@ -38,7 +38,7 @@ pub(super) async fn examine(
         let interface = word(&node[format!("{slot}_interface")]);
         found.push(match validated[slot]["reason"].as_str() {
             Some(reason) => Err(format!("{slot} interface {interface}: {reason}")),
-            None => Ok(format!("{slot} interface {interface} has what it needs")),
+            None => Ok(format!("{slot} interface {interface} is valid")),
         });
     }
     if !is_deployed {
@@ -67,10 +67,8 @@ pub(super) async fn examine(
     }
     if let Some(url) = image {
         found.push(match url.split_once("://") {
-            None | Some(("glance", _)) => Ok(format!(
-                "image_source {url}: in Glance; it was not looked at"
-            )),
-            Some(("oci", _)) => Ok("image_source: in a registry; it was not looked at".to_owned()),
+            None | Some(("glance", _)) => Ok(format!("image_source {url}: in Glance; not checked")),
+            Some(("oci", _)) => Ok("image_source: in a registry; not checked".to_owned()),
             Some(_) => fetch("image_source", url).await,
         });
     }
@@ -92,7 +90,7 @@ async fn bmc(operator: &Operator, path: &str, node: &Value) -> Found {
             "BMC {address} accepts the login; the machine boots from {}",
             device["boot_device"]
                 .as_str()
-                .unwrap_or("what its firmware chooses")
+                .unwrap_or("its default boot device")
         )),
         Err(error) => Err(format!("BMC {address}: {}", with_causes(&error))),
     }
@@ -101,7 +99,7 @@ async fn bmc(operator: &Operator, path: &str, node: &Value) -> Found {
 /// Whether there is a file at this address, as seen from this computer.
 pub(crate) async fn fetch(what: &str, url: &str) -> Found {
     if let Some(id) = glance_id(url) {
-        return Ok(format!("{what} {id}: in Glance; it was not looked at"));
+        return Ok(format!("{what} {id}: in Glance; not checked"));
     }
     if let Some(path) = url.strip_prefix("file://") {
         return match std::fs::metadata(Path::new(path)) {
@@ -118,7 +116,7 @@ pub(crate) async fn fetch(what: &str, url: &str) -> Found {
         Some((format!("{}://{host}", url.scheme_str()?), url))
     });
     let Some((base, url)) = parts else {
-        return Err(format!("{what}: not an http, https or file address"));
+        return Err(format!("{what}: not an http, https or file URL"));
     };
     let shown = format!("{what} {base}{}", url.path());
     let path = url.path_and_query().map_or("/", |path| path.as_str());
@@ -127,9 +125,9 @@ pub(crate) async fn fetch(what: &str, url: &str) -> Found {
         Ok((200..=299 | 405, _)) => Ok(shown),
         // A deployment follows redirects, and may have a login.
         Ok((300..=399 | 401, _)) => Ok(format!(
-            "{shown}: the server answers; the file was not looked at"
+            "{shown}: the server responds; the file was not checked"
         )),
-        Ok((status, _)) => Err(format!("{shown}: the server answers {status}")),
+        Ok((status, _)) => Err(format!("{shown}: the server responds with {status}")),
         Err(error) => Err(format!("{shown}: {}", with_causes(&error))),
     }
 }

@@ -96,7 +96,7 @@ fn report(lines: &[String], tell: &dyn Fn(&str)) -> Result<(), ClientError> {
     match lines.iter().filter(|line| line.starts_with(WRONG)).count() {
         0 => Ok(()),
         wrong => Err(ClientError::new(format!(
-            "{wrong} of {} checks found something wrong",
+            "{wrong} of {} checks failed",
             lines.len()
         ))),
     }
@@ -192,7 +192,7 @@ fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result
             return Err("it has expired; renew it".to_owned());
         }
         Some(Fault::NotValidYet | Fault::NotValidYetContext { .. }) => {
-            return Err("it is not valid yet; check the clock of this computer".to_owned());
+            return Err("it is not valid yet; check the clock of this host".to_owned());
         }
         Some(fault) if ca.is_some() => {
             return Err(format!(
@@ -327,12 +327,12 @@ fn disk(data: &Path) -> Found {
     }
     if write > WRITE_MAX {
         return Err(format!(
-            "data directory {name}: it takes {write_ms} ms until a change is on this disk, and every change waits for it; use \
+            "data directory {name}: a synchronous write takes {write_ms} ms, and every commit waits for one; use \
              an SSD"
         ));
     }
     Ok(format!(
-        "data directory {name}: {free_mib} MiB free, a change is on disk after {write_ms} ms"
+        "data directory {name}: {free_mib} MiB free, a synchronous write takes {write_ms} ms"
     ))
 }
 
@@ -435,7 +435,7 @@ async fn reach(who: &str, address: &str, must_run: bool) -> Found {
             return Ok(format!("{who} at {address}: not running yet"));
         }
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no answer within {} s", CONNECT_LIMIT.as_secs()),
+        Err(_) => format!("no response within {} s", CONNECT_LIMIT.as_secs()),
     };
     Err(format!(
         "{who} at {address} cannot be reached: {why}; start it, or check the firewall"

@@ -59,7 +59,7 @@ pub(crate) async fn record(
                 if failed < FAILURES_MAX {
                     continue;
                 }
-                warn("the BMC does not answer any more; what it has said so far is written");
+                warn("the BMC stopped responding; the recording is incomplete");
                 break;
             }
         };
@@ -73,7 +73,7 @@ pub(crate) async fn record(
     }
     if known.len() == RESOURCES_MAX {
         warn(&format!(
-            "it has more than {RESOURCES_MAX} resources; the first of them are written"
+            "the BMC has more than {RESOURCES_MAX} resources; the recording is incomplete"
         ));
     }
     let disguise = Disguise::of(found.iter().map(|(_, resource)| resource));
@@ -83,8 +83,8 @@ pub(crate) async fn record(
         write(&folder.join(place(&disguise.text(&path))), &resource).map_err(cannot())?;
     }
     Ok(format!(
-        "{count} resources are in {}, without serial numbers, addresses, names and passwords as far as baton recognizes them; look at \
-         them before you send them. `baton bmc-sim --tree {0}` serves them.",
+        "recorded {count} resources in {}, with the serial numbers, addresses, names and passwords that baton recognizes redacted; review \
+         them before you share them. `baton bmc-sim --tree {0}` replays them.",
         folder.display()
     ))
 }

@@ -60,11 +60,11 @@ impl Draft {
         let info = secrets.unwrap_or(&node["driver_info"]);
         let mut info = info.as_object().cloned().unwrap_or_default();
         if info.values().any(is_masked) {
-            return Err("Ironic does not tell its passwords; use --driver-info".to_owned());
+            return Err("Ironic masks its passwords; use --driver-info".to_owned());
         }
         let named = node["driver"].as_str().unwrap_or_default();
         let driver = general_driver(named, &mut info)?;
-        let notes = (driver != named).then(|| format!("driver: {driver} in place of {named}"));
+        let notes = (driver != named).then(|| format!("driver: {driver} instead of {named}"));
         draft.insert("driver".to_owned(), driver.into());
         draft.insert("driver_info".to_owned(), info.into());
         Ok(Self {
@@ -92,9 +92,9 @@ impl Draft {
                 continue;
             }
             let own = known[format!("default_{key}")].as_str().unwrap_or("none");
-            self.notes.push(format!("{key}: {own} in place of {name}"));
+            self.notes.push(format!("{key}: {own} instead of {name}"));
             if slot == Slot::Network && SWITCHED.contains(&name) {
-                let text = "nobody changes the VLANs of this machine any more";
+                let text = "the VLANs of this machine will no longer be managed";
                 self.notes.push(text.to_owned());
             }
         }
@@ -110,9 +110,7 @@ pub(super) fn check_volumes(node: &Value, told: &Value) -> Result<(), &'static s
     if node["instance_info"]["image_source"].is_null()
         && list(&told["targets"]).iter().any(is_hidden)
     {
-        return Err(
-            "it boots from a volume whose password Ironic does not tell; undeploy it first",
-        );
+        return Err("it boots from a volume whose password Ironic masks; undeploy it first");
     }
     Ok(())
 }

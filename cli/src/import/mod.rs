@@ -66,19 +66,19 @@ pub(super) fn secrets(file: &Path) -> Result<BTreeMap<String, Value>, ClientErro
 /// Which Ironic, and who asks it.
 #[derive(Debug, clap::Args)]
 pub struct IronicArgs {
-    /// The address of Ironic's API, such as `http://ironic:6385`.
+    /// URL of Ironic's API, such as `http://ironic:6385`.
     #[arg(value_name = "IRONIC")]
     address: String,
-    /// The authorities that have signed the certificate of Ironic. Default: those of this computer.
+    /// CA certificates that verify Ironic's certificate. Default: the system's trust store.
     #[arg(long, env, value_name = "FILE")]
     os_cacert: Option<PathBuf>,
-    /// A token of Keystone.
+    /// Keystone token.
     #[arg(long, env, hide_env_values = true, value_parser = secret)]
     os_token: Option<Secret<String>>,
-    /// A user of Ironic, if it asks for a name and a password.
+    /// User name for HTTP Basic authentication at Ironic.
     #[arg(long, env)]
     os_username: Option<String>,
-    /// The password of this user.
+    /// Password for HTTP Basic authentication at Ironic.
     #[arg(long, env, hide_env_values = true, value_parser = secret)]
     os_password: Option<Secret<String>>,
 }
@@ -126,15 +126,15 @@ impl Operator {
     pub(super) fn of_ironic(ironic: &IronicArgs) -> Result<Self, ClientError> {
         let base = ironic.address.trim_end_matches('/');
         if !base.starts_with("http://") && !base.starts_with("https://") {
-            let text = format!(
-                "`{base}` is no address of an API; write it as http://{base} or https://{base}"
-            );
+            let text =
+                format!("`{base}` is not an API URL; write it as http://{base} or https://{base}");
             return Err(ClientError::new(text));
         }
         let mut client = match &ironic.os_cacert {
             Some(file) => {
                 let roots = authorities(file);
-                let roots = roots.map_err(ClientError::because("cannot speak TLS".to_owned()))?;
+                let roots =
+                    roots.map_err(ClientError::because("could not set up TLS".to_owned()))?;
                 Client::trusting(base.to_owned(), roots, None)
             }
             None => Client::new(base.to_owned()),
@@ -146,7 +146,7 @@ impl Operator {
         }
         Ok(Self {
             silent: format!("Ironic does not respond at {base}"),
-            needs_login: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to a login that this Ironic accepts.",
+            needs_login: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to credentials that this Ironic accepts.",
             lock_wait: LOCK_WAIT,
             client,
         })
@@ -174,7 +174,7 @@ impl Operator {
         if shown["provision_state"] == state {
             return Ok(());
         }
-        let error = shown["last_error"].as_str().unwrap_or("no reason is known");
+        let error = shown["last_error"].as_str().unwrap_or("unknown reason");
         Err(ClientError::new(error))
     }
 
@@ -187,7 +187,7 @@ impl Operator {
             (200, _) => Ok(true),
             (404, Some(_)) => Ok(false),
             (_, why) => Err(ClientError::new(why.unwrap_or_else(|| {
-                format!("{}{path} answered with {status}", self.client.base)
+                format!("{}{path} responded with {status}", self.client.base)
             }))),
         }
     }
@@ -285,18 +285,18 @@ impl Move<'_> {
         });
         let lost = lost.count();
         let question = format!(
-            "{lost} of {} machines have switch ports that this baton does not change: move them?",
+            "{lost} of {} machines have switch ports that baton would not manage: move them?",
             nodes.len()
         );
         let is_asked = lost > 0 && !is_trial && !self.is_sure;
         if is_asked && !confirm(&question) {
-            return Err(ClientError::new("nothing was done"));
+            return Err(ClientError::new("nothing was changed"));
         }
         self.share(is_trial).await?;
         let each = async |node: &Value| {
             let told = if node["maintenance_reason"] == REASON {
                 let here = self.unchanged(node).await;
-                here.map(|_| vec!["was moved before".to_owned()])
+                here.map(|_| vec!["already moved".to_owned()])
             } else if is_trial {
                 self.preview(node).await.map(|draft| draft.notes)
             } else {
@@ -308,9 +308,9 @@ impl Move<'_> {
             Ok(format!("{state}{notes}"))
         };
         let done = if is_trial {
-            ["can be moved; nothing was done", "cannot be moved"]
+            ["can be moved; nothing was changed", "cannot be moved"]
         } else {
-            ["are moved", "cannot be moved"]
+            ["were moved", "cannot be moved"]
         };
         self.all(&nodes, each, done).await
     }
@@ -438,7 +438,7 @@ impl Move<'_> {
                 Err(ClientError::new(format!("{error}; it stays with Ironic")))
             }
             Err(stuck) => Err(ClientError::new(format!(
-                "{error}; and it could not be given back: {stuck}. Nobody manages it now: use --undo"
+                "{error}; and it could not be returned: {stuck}. It is unmanaged now: use --undo"
             ))),
         }
     }
@@ -463,7 +463,7 @@ impl Move<'_> {
             given.map_err(|error| format!("stays with baton: {error}"))?;
             Ok("Ironic manages it again".to_owned())
         };
-        self.all(&nodes, each, ["were given back", "stay with baton"])
+        self.all(&nodes, each, ["were returned to Ironic", "stay with baton"])
             .await
     }
 

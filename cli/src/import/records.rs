@@ -120,9 +120,9 @@ impl Move<'_> {
             }
             if copied > 0 {
                 let done = if is_trial {
-                    "would come along"
+                    "would be copied"
                 } else {
-                    "came along"
+                    "were copied"
                 };
                 (self.tell)(&format!("{word}s that {done}: {copied}"));
             }

@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 /// What `baton compute-sim` takes.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ComputeSimArgs {
-    /// Where to listen; port 0 takes a free one.
+    /// Address to listen on. Port 0 selects a free port.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8774")]
     pub listen: SocketAddr,
-    /// Time before each answer, in milliseconds.
+    /// Delay before each response, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 0)]
     latency_ms: u64,
 }
@@ -33,7 +33,7 @@ impl ComputeSimArgs {
 fn describe(simulator: &Simulator) -> String {
     format!(
         "A simulated compute service and its identity service. For the conductors' configuration:\n\n{}\n\
-         Faults and the ledger: http://{}/control\nCtrl-C stops it.",
+         Fault injection and received events: http://{}/control\nCtrl-C stops it.",
         section(&simulator.auth_url()),
         simulator.address()
     )

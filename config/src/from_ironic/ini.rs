@@ -71,7 +71,9 @@ impl Files {
                         option.value.push('\n');
                         option.value.push_str(line.trim_start());
                     }
-                    None => wrong("the line begins with a space, and no value goes on here"),
+                    None => {
+                        wrong("unexpected continuation line: it is indented, but follows no option")
+                    }
                 }
             } else if line.starts_with(['#', ';']) {
             } else if let Some(header) = line.strip_prefix('[') {

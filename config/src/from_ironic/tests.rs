@@ -48,7 +48,7 @@ fn an_ironic_conf_becomes_a_configuration_with_reasons_for_what_is_left() {
     let FromIronic { toml, taken, left } = convert_text(METAL3);
     let has = |line: &str| assert!(toml.lines().any(|one| one == line), "{line}\n{toml}");
     has("enabled_hardware_types = [\"ipmi\", \"idrac\", \"redfish\"]");
-    has("# enabled_hardware_types: `redfish` in place of `ilo5`; baton does not have `snmp`");
+    has("# enabled_hardware_types: `redfish` instead of `ilo5`; baton does not have `snmp`");
     has(
         "enabled_boot_interfaces = [\"ipxe\", \"redfish-virtual-media\", \"idrac-redfish-virtual-media\"]",
     );
@@ -94,8 +94,8 @@ fn later_files_count_more_and_each_mistake_has_its_line() {
             "a:1: cannot be read: an option before the first section",
             "a:2: cannot be read: expected `[section]`",
             "a:4: cannot be read: expected `option = value`",
-            "a:6: cannot be read: the line begins with a space, and no value goes on here",
-            "a:7: cannot be read: the line begins with a space, and no value goes on here",
+            "a:6: cannot be read: unexpected continuation line: it is indented, but follows no option",
+            "a:7: cannot be read: unexpected continuation line: it is indented, but follows no option",
         ]
     );
 }
@@ -152,7 +152,7 @@ fn addresses_of_ironic_are_not_taken_for_those_of_baton() {
         "[api]\npublic_endpoint = http://old:6385\n[deploy]\nhttp_url = http://old:8080\n",
     );
     assert_eq!(
-        (made.taken, made.toml.matches("leads to Ironic").count()),
+        (made.taken, made.toml.matches("points to Ironic").count()),
         (0, 2)
     );
 }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 section! {
-    /// The admin endpoint: page, metrics, cluster members and locks. It is for operators only.
+    /// The admin endpoint: dashboard, metrics, cluster members and locks. It is for operators only.
     pub struct AdminSection in "admin";
     fixed because "the listener is opened when the conductor starts";
 
@@ -26,8 +26,8 @@ section! {
     key_file: Option<PathBuf> = Nothing, ours;
     /// CA certificates that `baton cluster` trusts when it connects to the admin endpoint, PEM. Unset: those in `cert_file`.
     ca_file: Option<PathBuf> = Nothing, ours;
-    /// Allow HTTP without TLS although `listen` is not a loopback address. Everybody who can read the traffic of that network
-    /// then learns the token.
+    /// Allow HTTP without TLS although `listen` is not a loopback address. Anyone who can read the
+    /// traffic on that network can then read the token.
     allow_plain_http: bool = false, ours;
 }
 

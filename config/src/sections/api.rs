@@ -33,7 +33,7 @@ section! {
     max_limit: u32 = 1000, live, range(1, 10_000);
     /// Maximum time between two heartbeats of the ramdisk.
     ramdisk_heartbeat_timeout: Seconds = 300, live, min(1);
-    /// Answer lookups of a ramdisk only for nodes in a state in which a ramdisk is expected.
+    /// Accept lookups of a ramdisk only for nodes in a state in which a ramdisk is expected.
     restrict_lookup: bool = true, live;
     /// Deploy steps that requests and their deploy templates must not contain, as `interface.step`.
     disallow_deploy_steps: Vec<String> = ["vendor.send_raw"], live;

@@ -7,13 +7,14 @@ use baton_model::secret::Secret;
 use std::path::PathBuf;
 
 login_section! {
-    /// The block storage service (Cinder), for nodes with the storage interface `cinder`. Without a login of its own, baton uses that of
-    /// `[nova]`, and finds Cinder in the same Keystone catalog.
+    /// The block storage service (Cinder), for nodes with the storage interface `cinder`. Without
+    /// credentials in this section, baton uses those of `[nova]`, and finds Cinder in the same
+    /// Keystone catalog.
     pub struct CinderSection in "cinder";
     fixed because "the client of Cinder is created when the conductor starts";
     service "block-storage";
 
-    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`, or `none` together with
-    /// `endpoint_override`. Unset: the login of `[nova]`.
+    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`,
+    /// or `none` together with `endpoint_override`. Unset: the credentials of `[nova]`.
     auth_type: Option<String> = Nothing;
 }

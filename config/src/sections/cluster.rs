@@ -26,8 +26,9 @@ section! {
     /// Addresses of members through which this conductor joins the cluster if its `data_dir` is empty or was lost. Without
     /// `join` and `peers`, an empty `data_dir` requires `baton cluster init` or `baton cluster join` first.
     join: Vec<HostPort> = [], ours;
-    /// Time without contact after which a voting member counts as lost. A non-voting member (learner) then gets its vote. Up to
-    /// five conductors vote; further ones are learners and own nodes as well.
+    /// Time without contact after which a voting member counts as lost. A non-voting member
+    /// (learner) then gets its vote. Up to five conductors vote; further ones are learners, which
+    /// manage nodes as well.
     voter_lost_after_ms: Millis = 30_000, ours, range(1000, 86_400_000);
     /// Interval between two heartbeats of the leader.
     heartbeat_interval_ms: Millis = 80, ours, range(10, 10_000);

@@ -45,7 +45,8 @@ section! {
     rack: String = "", ours;
     /// How long a request waits for the lock of a node before the API returns 409. With 0 it does not wait.
     node_lock_wait: Seconds = 10, ours, live, range(0, 300);
-    /// After SIGTERM, how long running work may take to finish or to be handed over to another conductor.
+    /// After SIGTERM, how long running operations may take to finish or to be handed over to
+    /// another conductor.
     graceful_shutdown_timeout: Seconds = 60, live, range(1, 86_400);
 
     // --- Power ---
@@ -58,16 +59,16 @@ section! {
     /// Number of failed power syncs in a row that baton tolerates. At the next one it sets the node to maintenance with the
     /// fault `power failure`.
     power_state_sync_max_retries: u32 = 3, live, max(1000);
-    /// What to do if the machine's power state differs from the recorded one. true: switch the machine to the recorded state.
-    /// false: record the state of the machine.
+    /// What to do if the machine's power state differs from the recorded one. true: restore the
+    /// recorded power state. false: record the state of the machine.
     force_power_state_during_sync: bool = true, live;
     /// Interval at which baton tries to read a node with the fault `power failure` again.
     power_failure_recovery_interval: Interval = 300, live;
     /// Age of the last successful power state read after which the node counts as stale and baton raises an alarm. 0: three
     /// times `sync_power_state_interval`.
     power_state_stale_after: Seconds = 0, ours, live, max(86_400);
-    /// How long a machine may take to reach the requested power state. Before that, its BMC may be busy or silent for the
-    /// same time.
+    /// How long a machine may take to reach the requested power state. Before that, its BMC may be
+    /// busy or unresponsive for the same time.
     power_state_change_timeout: Seconds = 60, live, min(2);
     /// How long a machine may take for a soft power off or a soft reboot.
     soft_power_off_timeout: Seconds = 600, live, min(1);
@@ -145,8 +146,8 @@ section! {
     deploy_kernel: Option<String> = Nothing;
     /// Ramdisk that goes with `deploy_kernel`.
     deploy_ramdisk: Option<String> = Nothing;
-    /// Image of an EFI system partition with a boot loader, for virtual media. Unset: baton makes one from the GRUB of this
-    /// machine.
+    /// Image of an EFI system partition with a boot loader, for virtual media. Unset: baton builds
+    /// one from the GRUB of this host.
     bootloader: Option<std::path::PathBuf> = Nothing;
 
     // --- History ---

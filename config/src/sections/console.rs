@@ -6,21 +6,21 @@ use crate::option::section::section;
 use std::net::IpAddr;
 
 section! {
-    /// Consoles of nodes. The page and `baton console` work with the defaults.
+    /// Consoles of nodes. The dashboard and `baton console` work with the defaults.
     pub struct ConsoleSection in "console";
     fixed because "open consoles keep their ports and their memory";
 
-    /// Address on which each enabled console gets a TCP port, for Nova's serial proxy. The port has no login and no encryption.
-    /// Unset: no ports are opened.
+    /// Address on which each enabled console gets a TCP port, for Nova's serial proxy. The port has
+    /// no authentication and no encryption. Unset: no ports are opened.
     socat_address: Option<IpAddr> = Nothing;
     /// Addresses that may connect to these ports: those of Nova's serial proxies.
     socat_allowed_clients: Vec<IpAddr> = ["127.0.0.1", "::1"], ours;
     /// Ports for nodes without `ipmi_terminal_port`. Unset: any free port.
     port_range: Option<Vec<PortRange>> = Nothing;
-    /// A connection to such a port is closed when nothing was printed or typed for so long. 0: never.
+    /// Idle timeout of connections to these ports: time without input or output. 0: no timeout.
     terminal_timeout: Seconds = 600;
-    /// Enabled consoles that this conductor serves. Each takes up to three open files, and the memory of its history here and on one
-    /// other conductor.
+    /// Maximum number of enabled consoles that this conductor serves. Each uses up to three open
+    /// files, and the memory of its history here and on one other conductor.
     consoles_max: u16 = 1000, ours, min(1);
     /// Output that is kept in memory for each enabled console, in KiB.
     history_kib: u16 = 256, ours, min(16), max(1024);

@@ -12,7 +12,8 @@ choice! {
     pub enum AuthStrategy {
         /// Not at all: every caller is an administrator.
         NoAuth = "noauth",
-        /// By user name and password, from a file of bcrypt hashes. A user is an administrator unless his line names a lesser role.
+        /// By user name and password, from a file of bcrypt hashes. A user is an administrator
+        /// unless the entry names a less privileged role.
         HttpBasic = "http_basic",
         /// By tokens of Keystone, with the roles and projects that they have there.
         Keystone = "keystone",

@@ -36,8 +36,9 @@ section! {
     pub struct DeploySection in "deploy";
     fixed because "the listener is opened when the conductor starts";
 
-    /// Address and port on which machines and their BMCs fetch boot files and images, and on which the deploy agents in the
-    /// machines call. It serves nothing else. Unset: this conductor cannot deploy, clean or service machines.
+    /// Address and port on which machines and their BMCs fetch boot files and images, and to which
+    /// the deploy agents send their lookups and heartbeats. It serves nothing else. Unset: this
+    /// conductor cannot deploy, clean or service machines.
     listen: Option<SocketAddr> = Nothing, ours;
     /// URL under which machines and their BMCs reach `listen`. Unset: `http://` and `listen`.
     http_url: Option<String> = Nothing;
@@ -49,7 +50,7 @@ section! {
     configdrive_use_object_store: bool = false;
     /// Leave machines running with the deploy agent after cleaning and inspection, so that the next deployment need not boot it.
     fast_track: bool = false, live;
-    /// Boot the machine all the same if its agent has not called for this time, in seconds.
+    /// Reboot the machine anyway if its agent has sent no heartbeat for this time, in seconds.
     fast_track_timeout: Seconds = 300, live, range(0, 300);
     /// Priority of the clean step that overwrites all disks. 0 disables it. Unset: the priority that the deploy agent gives it,
     /// which is 10.
@@ -57,11 +58,12 @@ section! {
     /// Priority of the clean step that removes partition tables and file systems. 0 disables it. Unset: the priority that the
     /// deploy agent gives it, which is 99.
     erase_devices_metadata_priority: Option<u32> = Nothing;
-    /// Let ATA disks erase themselves if they can, instead of overwriting them.
+    /// Use ATA Secure Erase on disks that support it, instead of overwriting them.
     enable_ata_secure_erase: bool = true;
-    /// Let NVMe disks erase themselves if they can, instead of overwriting them.
+    /// Use NVMe secure erase on disks that support it, instead of overwriting them.
     enable_nvme_secure_erase: bool = true;
-    /// Overwrite a disk that fails to erase itself. Otherwise cleaning fails. Overwriting does not reach the spare blocks of an SSD.
+    /// Overwrite a disk if its secure erase fails. Otherwise cleaning fails. Overwriting does not
+    /// reach the spare blocks of an SSD.
     continue_if_disk_secure_erase_fails: bool = false;
     /// How many times a disk is overwritten with random data.
     shred_random_overwrite_iterations: u32 = 1;
@@ -69,7 +71,7 @@ section! {
     shred_final_overwrite_with_zeros: bool = true;
     /// Number of disks of a machine that are erased at the same time.
     disk_erasure_concurrency: u32 = 4, min(1);
-    /// Leave read-only disks as they are. Otherwise cleaning fails.
+    /// Skip read-only disks. Otherwise cleaning fails.
     erase_skip_read_only: bool = false;
 }
 
@@ -93,7 +95,8 @@ section! {
     deploy_logs_collect: CollectLogs = "on_failure";
     /// Directory for these logs. baton keeps the newest 1,000 files.
     deploy_logs_local_path: PathBuf = "/var/log/ironic/deploy";
-    /// Where to keep these logs. What an object store does not take goes to `deploy_logs_local_path`.
+    /// Where to keep these logs. If the upload to an object store fails, they go to
+    /// `deploy_logs_local_path`.
     deploy_logs_storage_backend: LogsBackend = "local";
     /// Container in Swift, or folder in the S3 bucket, for these logs.
     deploy_logs_swift_container: String = "ironic_deploy_logs_container";
@@ -106,10 +109,10 @@ section! {
     pub struct AutoDiscoverySection in "auto_discovery";
     fixed because "what machines boot is decided when the conductor starts";
 
-    /// Let machines without a node boot the deploy agent over iPXE, and create a node in `enroll` for each. Everybody who
-    /// reaches `deploy.listen` or the API can then create nodes.
+    /// Let machines without a node boot the deploy agent over iPXE, and create a node in `enroll`
+    /// for each. Anyone who can reach `deploy.listen` or the API can then create nodes.
     enabled: bool = false;
-    /// Hardware type of these nodes, for example `redfish`. Necessary if `enabled` is set.
+    /// Hardware type of these nodes, for example `redfish`. Required if `enabled` is set.
     driver: Option<String> = Nothing;
 }
 
@@ -118,14 +121,15 @@ section! {
     pub struct PxeSection in "pxe";
     fixed because "the image store is opened when the conductor starts";
 
-    /// Kernel parameters for the ramdisk, over the network and with virtual media. `kernel_append_params` in the `driver_info` of
-    /// a node replaces them.
+    /// Kernel parameters for the ramdisk, over the network and with virtual media.
+    /// `kernel_append_params` in the `driver_info` of a node overrides them.
     kernel_append_params: String = "nofb vga=normal";
-    /// Address of the TFTP server that has iPXE, which Neutron's DHCP tells machines. Unset: the host in `deploy.http_url`.
+    /// Address of the TFTP server that has iPXE, which Neutron's DHCP announces to machines. Unset:
+    /// the host in `deploy.http_url`.
     tftp_server: Option<String> = Nothing;
-    /// The file there for machines that boot in BIOS mode.
+    /// Boot file on that server for machines that boot in BIOS mode.
     ipxe_bootfile_name: String = "undionly.kpxe";
-    /// The file there for machines that boot in UEFI mode.
+    /// Boot file on that server for machines that boot in UEFI mode.
     uefi_ipxe_bootfile_name: String = "snponly.efi";
     /// Directory for images, kernels and ramdisks. Unset: `images` in `cluster.data_dir`.
     instance_master_path: Option<PathBuf> = Nothing;

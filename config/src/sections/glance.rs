@@ -7,13 +7,13 @@ use baton_model::secret::Secret;
 use std::path::PathBuf;
 
 login_section! {
-    /// The image service (Glance). Nova names images by their id there. Without a login of its own, baton uses that of `[nova]`, and
-    /// finds Glance in the same Keystone catalog.
+    /// The image service (Glance). Nova names images by their id there. Without credentials in this
+    /// section, baton uses those of `[nova]`, and finds Glance in the same Keystone catalog.
     pub struct GlanceSection in "glance";
     fixed because "the client of Glance is created when the conductor starts";
     service "image";
 
-    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`, or `none` together with
-    /// `endpoint_override`. Unset: the login of `[nova]`.
+    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`,
+    /// or `none` together with `endpoint_override`. Unset: the credentials of `[nova]`.
     auth_type: Option<String> = Nothing;
 }

@@ -61,8 +61,8 @@ section! {
     /// What an inspection does besides setting properties and ports. `validate-interfaces` and the hooks after it in this list
     /// always run.
     hooks: Vec<Hook> = [];
-    /// Which network cards get a port: those with a cable, all, those with an IP address, the one that the machine has booted from,
-    /// or none. Ironic's default is `pxe`.
+    /// Which network cards get a port: those with a link, all, those with an IP address, the one
+    /// that the machine has booted from, or none. Ironic's default is `pxe`.
     add_ports: AddPorts = "connected";
     /// Which ports a node keeps: all, those whose card is in the machine, or those that `add_ports` chooses.
     keep_ports: KeepPorts = "all";
@@ -74,13 +74,15 @@ section! {
     pci_device_alias: Devices<true> = [];
     /// For the hook `accelerators`: devices besides NVIDIA's T4, GV100GL, A10, A40, L20 and L40S.
     accelerators: Devices<false> = [], ours;
-    /// For the hook `physical-network`: the physical network of cards with an address in each IP network. The first match counts.
+    /// For the hook `physical-network`: the physical network of cards with an address in each IP
+    /// network. The first match wins.
     physical_network_cidr_map: Vec<NamedSubnet> = [];
     /// For the hook `extra-hardware`: drop all rows if one does not have four items.
     extra_hardware_strict: bool = false;
     /// Further kernel parameters for inspection and discovery, such as `ipa-inspection-collectors=default,pci-devices`.
     extra_kernel_params: String = "";
-    /// Switch the machine off when the agent has inspected it. With `deploy.fast_track` it stays on in any case.
+    /// Power off the machine when the agent has inspected it. With `deploy.fast_track` it stays on
+    /// in any case.
     power_off: bool = true;
     /// If false, a machine for which baton has no ramdisk or no port boots from your own PXE servers to be inspected.
     require_managed_boot: bool = true;

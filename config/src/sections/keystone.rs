@@ -13,11 +13,12 @@ section! {
 
     /// URL of Keystone.
     auth_url: Option<String> = Nothing;
-    /// URL of Keystone as API users reach it, for the answer to a request without a valid token. Unset: `auth_url`.
+    /// URL of Keystone as API users reach it, for the response to a request without a valid token.
+    /// Unset: `auth_url`.
     www_authenticate_uri: Option<String> = Nothing;
-    /// How long baton accepts a token before it asks Keystone again. A revoked token stays valid for as long at most.
+    /// How long baton caches a validated token. A revoked token stays valid for at most this time.
     token_cache_time: Seconds = 300, max(3600);
-    /// CA certificates, PEM. Unset: those of the machine.
+    /// CA certificates, PEM. Unset: the system's trust store.
     cafile: Option<PathBuf> = Nothing;
     /// Do not verify the certificate of Keystone.
     insecure: bool = false;

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 choice! {
     /// Format of a log line.
     pub enum LogFormat {
-        /// For people.
+        /// Human-readable text.
         Text = "text",
         /// One JSON object per line.
         Json = "json",
@@ -25,10 +25,12 @@ section! {
     level: String = "info", ours, live;
     /// Format of a log line.
     format: LogFormat = "text", ours;
-    /// File in which baton notes each API call that changes something: who, from where, what, and the result. Every line has the
-    /// hash of the line before it; `baton audit FILE` checks them. baton keeps up to nine files of 64 MiB. Unset: no such file.
+    /// Audit log, in which baton records each API call that changes something: who, from where,
+    /// what, and the result. Every line has the hash of the line before it; `baton audit FILE`
+    /// checks them. baton keeps up to nine files of 64 MiB. Unset: no such file.
     audit_file: Option<PathBuf> = Nothing, ours;
-    /// Collector of OpenTelemetry that baton sends traces to, such as `http://127.0.0.1:4318`: one for each deployment, cleaning, power
-    /// change and other work on a node, with its steps. Unset: no traces.
+    /// OpenTelemetry collector that baton sends traces to, such as `http://127.0.0.1:4318`: one for
+    /// each deployment, cleaning, power change and other operation on a node, with its steps.
+    /// Unset: no traces.
     otlp_endpoint: Option<String> = Nothing, ours;
 }

@@ -12,11 +12,12 @@ section! {
 
     /// File with the addresses and logins of the switches. Unset: baton changes no switch.
     switch_config_file: Option<PathBuf> = Nothing;
-    /// VLANs that baton may put machines into. A switch can have its own list.
+    /// VLANs that baton may put machines into. A switch can override this list.
     allowed_vlans: Vlans = "1-4094";
     /// Network of machines that run neither an instance nor the deploy agent. Unset: `native_vlan` of the switch.
     idle_network: Option<PortVlans> = Nothing;
-    /// Network in which machines are deployed, and the one for all work without a network of its own. Unset: that of the instance.
+    /// Network in which machines are deployed, and the default for the other networks. Unset: that
+    /// of the instance.
     provisioning_network: Option<PortVlans> = Nothing;
     /// Network in which machines are cleaned.
     cleaning_network: Option<PortVlans> = Nothing;

@@ -7,38 +7,41 @@ use baton_model::secret::Secret;
 use std::path::PathBuf;
 
 login_section! {
-    /// The network service (Neutron), for nodes with the network interface `flat` or `neutron`. baton uses it if one of these networks or a
-    /// login is set. Without a login of its own, it uses that of `[nova]`, and finds Neutron in the same Keystone catalog.
+    /// The network service (Neutron), for nodes with the network interface `flat` or `neutron`.
+    /// baton uses it if one of these networks or credentials are set. Without credentials in this
+    /// section, it uses those of `[nova]`, and finds Neutron in the same Keystone catalog.
     pub struct NeutronSection in "neutron";
     fixed because "the client of Neutron is created when the conductor starts";
     service "network";
 
-    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`, or `none` together with
-    /// `endpoint_override`. Unset: the login of `[nova]`.
+    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`,
+    /// or `none` together with `endpoint_override`. Unset: the credentials of `[nova]`.
     auth_type: Option<String> = Nothing;
-    /// Name or id of the network in which machines are deployed. It is also the one for all work without a network of its own.
+    /// Name or id of the network in which machines are deployed. It is also the default for the
+    /// other networks.
     provisioning_network: Option<String> = Nothing;
-    /// Ids of the security groups there.
+    /// IDs of the security groups for ports in that network.
     provisioning_network_security_groups: Vec<String> = [];
     /// Name or id of the network in which machines are cleaned.
     cleaning_network: Option<String> = Nothing;
-    /// Ids of the security groups there.
+    /// IDs of the security groups for ports in that network.
     cleaning_network_security_groups: Vec<String> = [];
     /// Name or id of the network in which machines are inspected.
     inspection_network: Option<String> = Nothing;
-    /// Ids of the security groups there.
+    /// IDs of the security groups for ports in that network.
     inspection_network_security_groups: Vec<String> = [];
     /// Name or id of the network in which machines are rescued.
     rescuing_network: Option<String> = Nothing;
-    /// Ids of the security groups there.
+    /// IDs of the security groups for ports in that network.
     rescuing_network_security_groups: Vec<String> = [];
     /// Name or id of the network in which machines are serviced.
     servicing_network: Option<String> = Nothing;
-    /// Ids of the security groups there.
+    /// IDs of the security groups for ports in that network.
     servicing_network_security_groups: Vec<String> = [];
     /// Connect all ports of a node for the deploy agent, not only those with `pxe_enabled`.
     add_all_ports: bool = false;
-    /// With the network interface `neutron`: start a machine only when Neutron says that its ports are active, and fail if Neutron cannot
-    /// bind them. `fail_on_binding_failure` in the `driver_info` of a node replaces it, also for `flat`.
+    /// With the network interface `neutron`: start a machine only when Neutron reports that its
+    /// ports are active, and fail if Neutron cannot bind them. `fail_on_binding_failure` in the
+    /// `driver_info` of a node overrides it, also for `flat`.
     fail_on_port_binding_failure: bool = true;
 }

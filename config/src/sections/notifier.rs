@@ -21,13 +21,14 @@ section! {
     read_back_after: Seconds = 0, ours, live, range(0, 600);
     /// How many times baton sends an event again if Nova has not applied it.
     read_back_repeats: u32 = 3, ours, live, range(0, 100);
-    /// User name of the Nova service: its HTTP Basic user, or the name that a proxy in front of baton sends in `X-User-Name`.
-    /// Until Nova has been told about a power change, baton shows this user the former power state, and answers 409 to a power
-    /// request that would undo the change. Unset: baton never does this.
+    /// User name of the Nova service: its HTTP Basic user, or the name that a proxy in front of
+    /// baton sends in `X-User-Name`. Until Nova has been notified of a power change, baton shows
+    /// this user the previous power state, and returns 409 to a power request that would undo the
+    /// change. Unset: baton never does this.
     compute_user: Option<String> = Nothing, ours;
     /// How long after a power change baton refuses such requests. Nova's own periodic power sync runs every 600 s by default.
     race_window: Seconds = 600, ours, range(0, 86_400);
-    /// Memory for notifications that RabbitMQ has not taken yet, in MiB. When it is full, baton drops new ones. A notification about a
-    /// node needs 2 to 5 KiB for each topic.
+    /// Memory for notifications that RabbitMQ has not confirmed yet, in MiB. When it is full, baton
+    /// drops new ones. A notification about a node needs 2 to 5 KiB for each topic.
     backlog_mib: u32 = 64, ours, range(1, 2048);
 }

@@ -20,8 +20,9 @@ section! {
     auth_type: RedfishAuth = "auto";
     /// Timeout for opening a connection.
     connect_timeout: Seconds = 30, live, range(1, 600);
-    /// Maximum number of open connections. Ironic's default is 1000; with it, a larger fleet needs a new login for every
-    /// read. baton uses at most half of the files that it may open (`LimitNOFILE`, `ulimit -n`).
+    /// Maximum number of open connections. Ironic's default is 1000; with it, a larger fleet needs
+    /// a new login for every read. baton uses at most half of its open file limit (`LimitNOFILE`,
+    /// `ulimit -n`).
     connection_cache_size: u32 = 100_000, range(1, 1_000_000);
     /// CA certificates (PEM file or directory) for nodes whose `redfish_verify_ca` is true or unset. Unset: the public CAs.
     verify_ca: Option<PathBuf> = Nothing;
@@ -29,7 +30,7 @@ section! {
     tls_minimum_version: Option<TlsMinimum> = Nothing;
     /// How many times baton tries to set the boot device while the BMC is busy, for example during the power-on self-test.
     post_boot_retry_attempts: u32 = 6, live, range(1, 100);
-    /// Delay before the second of these tries. The delay grows up to six times this value.
+    /// Delay before the first retry. The delay grows up to six times this value.
     post_boot_retry_delay: Seconds = 5, live, range(1, 300);
     /// How long a change of the boot mode may take.
     boot_mode_config_timeout: Seconds = 900, live, max(86_400), planned;

@@ -4,8 +4,8 @@ use crate::option::kinds::Seconds;
 use crate::option::section::section;
 
 section! {
-    /// Periodic reads of temperatures, fans, power and the health of parts. Without them, baton reads the sensors of a machine only
-    /// while somebody looks at it.
+    /// Periodic reads of temperatures, fans, power and the health of parts. Without them, baton
+    /// reads the sensors of a machine only on demand, for the dashboard and `baton node`.
     pub struct SensorDataSection in "sensor_data";
     fixed because "conductors read this option only when they start";
 

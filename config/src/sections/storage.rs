@@ -8,14 +8,15 @@ use baton_model::secret::Secret;
 use std::path::PathBuf;
 
 login_section! {
-    /// The object store of OpenStack (Swift), for logs of deploy agents and for config drives. Without a login of its own, baton uses
-    /// that of `[nova]`, and finds Swift in the same Keystone catalog.
+    /// The object store of OpenStack (Swift), for logs of deploy agents and for config drives.
+    /// Without credentials in this section, baton uses those of `[nova]`, and finds Swift in the
+    /// same Keystone catalog.
     pub struct SwiftSection in "swift";
     fixed because "the client of Swift is created when the conductor starts";
     service "object-store";
 
-    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`, or `none` together with
-    /// `endpoint_override`. Unset: the login of `[nova]`.
+    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`,
+    /// or `none` together with `endpoint_override`. Unset: the credentials of `[nova]`.
     auth_type: Option<String> = Nothing;
 }
 
@@ -24,7 +25,8 @@ section! {
     pub struct S3Section in "s3";
     fixed because "the client of the store is created when the conductor starts";
 
-    /// URL of an existing bucket: `https://host/bucket` or `https://bucket.host`. What is a container in Swift is a folder in it.
+    /// URL of an existing bucket: `https://host/bucket` or `https://bucket.host`. Swift container
+    /// names are used as key prefixes in it.
     bucket_url: Option<String> = Nothing, ours;
     /// Region of the bucket.
     region_name: String = "us-east-1", ours;
@@ -41,10 +43,12 @@ section! {
     pub struct OciSection in "oci";
     fixed because "the client of the registries is created when the conductor starts";
 
-    /// File with logins at registries, as `podman login` and `docker login` write it. They are used for all nodes without an
-    /// `image_pull_secret`. baton reads the file each time it needs a login.
+    /// File with registry credentials, as `podman login` and `docker login` write it. They are used
+    /// for all nodes without an `image_pull_secret`. baton reads the file each time it needs
+    /// credentials.
     authentication_config: Option<PathBuf> = Nothing;
-    /// Use HTTP if TLS with a registry fails. Logins and images can then be read and changed on their way.
+    /// Use HTTP if TLS with a registry fails. Credentials and images can then be read and modified
+    /// in transit.
     permit_fallback_to_http_transport: bool = false;
     /// Path of a PEM file with CA certificates, or `"true"` for those of the system, or `"false"` to accept every certificate.
     verify_ca: String = "true";

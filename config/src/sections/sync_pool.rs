@@ -38,12 +38,13 @@ section! {
     /// Maximum of the derived timeout; twice as long if baton has to log in first. A BMC that needs longer counts as not
     /// responding.
     read_timeout_max: Seconds = 15, ours, live, range(1, 300);
-    /// Number of calls without response after which baton calls a BMC only now and then (the circuit breaker opens).
+    /// Number of calls without response after which the circuit breaker of a BMC opens, so that
+    /// baton only probes it.
     breaker_failures: u32 = 3, ours, live, range(1, 100);
-    /// Time until the first of these calls. The time doubles after each call without response.
+    /// Delay before the first probe. It doubles after each probe without response.
     breaker_open: Seconds = 10, ours, live, range(1, 3600);
-    /// Maximum time between two of these calls. Keep it below `conductor.power_failure_recovery_interval`, so that each
-    /// recovery attempt calls the BMC.
+    /// Maximum delay between two probes. Keep it below `conductor.power_failure_recovery_interval`,
+    /// so that each recovery attempt calls the BMC.
     breaker_open_max: Seconds = 120, ours, live, range(1, 3600);
     /// How long baton does not call a BMC that has refused a login. New credentials, the end of a maintenance, and requests of
     /// users allow one login earlier. Many BMCs lock the account for some minutes after failed logins, and each new attempt

@@ -120,7 +120,7 @@ fn hinted(message: &str) -> String {
         .iter()
         .any(|sign| message.contains(sign));
     let hint = if bare_value {
-        " (in TOML, texts need quotes, lists need brackets, and true and false are lower case)"
+        " (in TOML, strings need quotes, lists need brackets, and true and false are lower case)"
     } else {
         ""
     };

@@ -94,7 +94,7 @@ fn syntax_errors_have_their_line_and_ini_files_a_hint() {
         found[0].starts_with("baton.toml:2: not valid TOML: "),
         "{found:?}"
     );
-    assert!(found[0].contains("texts need quotes"), "{found:?}");
+    assert!(found[0].contains("strings need quotes"), "{found:?}");
     let found = problems("[DEFAULT]\nenabled_hardware_types = ipmi,redfish\ndebug = True\n");
     assert_eq!(found.len(), 2, "one for each line: {found:?}");
     let found = problems("[a\n");

@@ -53,7 +53,7 @@ pub(in crate::admin) async fn now(
     let node = admin.node(&ident)?;
     // The values would be recorded after the work, which may have changed them.
     if node.is_locked() {
-        let text = format!("Node {ident} is locked; try again when its work is done.");
+        let text = format!("Node {ident} is locked; try again when its operation has finished.");
         return Err(AdminError::new(StatusCode::CONFLICT, text));
     }
     let question = NodeRequest::Ask(Call::ReadFirmware);
@@ -72,7 +72,7 @@ pub(in crate::admin) async fn now(
             .get(Kind::Bios, node.id.0)
             .is_some();
         if had_settings && found.bios.is_none() && &*node.interfaces.bios == "redfish" {
-            let text = "The BMC shows no BIOS settings now, so the recorded ones may be old.";
+            let text = "The BMC shows no BIOS settings now, so the recorded ones may be stale.";
             return Err(AdminError::new(StatusCode::BAD_GATEWAY, text));
         }
         for _ in 0..LOOKS_MAX {
@@ -82,6 +82,6 @@ pub(in crate::admin) async fn now(
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
-    let text = "The answer of the BMC is not recorded yet; try again.";
+    let text = "The response of the BMC is not recorded yet; try again.";
     Err(AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text))
 }

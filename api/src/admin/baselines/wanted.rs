@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const NEAR: usize = 256;
 
 const SHAPE: &str =
-    r#"extra.baseline must be true, or versions as texts, such as {"bios": "2.19.1"}"#;
+    r#"extra.baseline must be true, or an object of version strings, such as {"bios": "2.19.1"}"#;
 
 /// One BIOS setting, or the version of one component.
 pub(super) struct Wanted {

@@ -1,4 +1,4 @@
-// The page for operators: which view is shown, and when it is drawn anew.
+// The dashboard: which view is shown, and when it is drawn anew.
 
 import { $, ask, count, el, offline } from './draw.js';
 import { attention } from './attention.js';
@@ -64,7 +64,7 @@ const refresh = async () => {
     offline();
   } catch (error) {
     $('dot').className = 'dot bad';
-    offline(`${error.message}. What is shown may be old. Trying again. Other conductors:`, elsewhere());
+    offline(`${error.message}. The data may be stale. Retrying. Other conductors:`, elsewhere());
   } finally {
     running = false;
     if (shown !== view) refresh();

@@ -1,4 +1,4 @@
-// What somebody should look at, and the fleet in numbers.
+// What needs attention, and the fleet in numbers.
 
 import { ask, count, drawer, el, heading, node, section, since, span } from './draw.js';
 
@@ -13,12 +13,12 @@ const figures = (summary, stale) => {
   const { 'power on': on = 0, 'power off': off = 0 } = summary.power_state;
   const faults = Object.values(summary.fault).reduce((sum, n) => sum + n, 0);
   const waiting = summary.outbox.depth;
-  return el('section', { class: 'figures', 'aria-label': 'The fleet in numbers' },
-    figure('Nodes', count(summary.nodes), `${count(on)} on · ${count(off)} off · ${count(summary.nodes - on - off)} not known`),
+  return el('section', { class: 'figures', 'aria-label': 'Fleet summary' },
+    figure('Nodes', count(summary.nodes), `${count(on)} on · ${count(off)} off · ${count(summary.nodes - on - off)} unknown`),
     figure('Oldest power state', span(stale.age_ms.max), `median ${span(stale.age_ms.p50)} · p99 ${span(stale.age_ms.p99)}`, stale.alarm ? 'bad-text' : ''),
     figure('Faults', count(faults), Object.entries(summary.fault).map(([name, n]) => `${count(n)} ${name}`).join(' · ') || 'none', faults ? 'bad-text' : ''),
-    figure('In maintenance', count(summary.maintenance), `${count(Math.max(0, summary.maintenance - faults))} set by hand`),
-    figure('At work', count(summary.locked), `${count(summary.changing_power)} changing power`),
+    figure('In maintenance', count(summary.maintenance), `${count(Math.max(0, summary.maintenance - faults))} set manually`),
+    figure('Busy', count(summary.locked), `${count(summary.changing_power)} changing power`),
     figure('Events for Nova', count(waiting), waiting ? `oldest ${span(summary.outbox.oldest_age_ms)}` : 'all delivered'));
 };
 
@@ -58,7 +58,7 @@ export const attention = ({ root }) => {
         ['attention', 'summary', 'staleness?worst=1'].map((what) => ask(`/admin/v1/${what}`)));
       parts[0].replaceChildren(figures(summary, stale));
       drawProblems([Math.floor(Date.now() / 60000), problems], () => parts[1].replaceChildren(
-        section('Needs attention', problems.length ? null : 'nothing does', el('ul', { class: 'problems' }, problems.map(problem)))));
+        section('Needs attention', problems.length ? null : 'no problems', el('ul', { class: 'problems' }, problems.map(problem)))));
       drawStates(summary.provision_state, () => parts[2].replaceChildren(states(summary)));
     },
   };

@@ -4,7 +4,7 @@ import { ask, count, drawer, el, heading, node, section, table } from './draw.js
 
 /** A comparison looks at every node, and settings seldom change. */
 const EVERY_MS = 10000;
-const HEAD = [['Nodes', 'number'], ['What'], ['Found', 'mono'], ['Wanted', 'mono'], ['Names', 'wrap']];
+const HEAD = [['Nodes', 'number'], ['Item'], ['Actual', 'mono'], ['Expected', 'mono'], ['Names', 'wrap']];
 
 const names = (group) => [
   group.names.map((name) => [node(name), ' ']),
@@ -18,8 +18,8 @@ const baseline = (one) => {
   const rows = one.differences.map((row) =>
     [count(row.nodes.count), `${row.kind} ${row.name}`, row.found ?? '(missing)', row.wanted, names(row.nodes)]);
   return section(one.runbook, ['matching', 'differing', 'unknown'].map((key) => `${count(one[key].count)} ${key}`).join(' · '),
-    table(HEAD, rows, 'No difference is known.'),
-    one.truncated && note('There are more differences than these.'),
+    table(HEAD, rows, 'No known differences.'),
+    one.truncated && note('The list of differences is truncated.'),
     one.unknown.count > 0 && note('No values are recorded for ', names(one.unknown)),
     one.not_compared.length > 0 && note(`Passwords are not compared: ${one.not_compared.join(', ')}`),
     one.differing.count > 0 && note('To change the machines: ', el('code', {}, `baton baseline --apply ${one.runbook} '*'`)));
@@ -40,7 +40,7 @@ export const baselines = ({ root }) => {
       draw(told, () => root.replaceChildren(heading('Baselines'), ...told.baselines.map(baseline), told.total === 0
         ? el('p', {}, 'No runbook is a baseline. To compare machines with one: ', el('code', {}, 'baremetal runbook set RUNBOOK --extra baseline=true'))
         : el('p', {}, told.total > told.baselines.length && `${count(told.baselines.length)} of ${count(told.total)} baselines. `,
-          'These are recorded values. ', el('code', {}, 'baton baseline --read'), ' finds what was changed at the machines.')));
+          'These are recorded values. ', el('code', {}, 'baton baseline --read'), ' gets the current ones from the BMCs.')));
     },
   };
 };

@@ -84,7 +84,7 @@ export const serialConsole = (node) => {
     reading = false;
   };
 
-  const link = el('a', { target: '_blank', rel: 'noreferrer', hidden: true }, 'Open the screen at the BMC');
+  const link = el('a', { target: '_blank', rel: 'noreferrer', hidden: true }, 'Open the console of the BMC');
   const findLink = async () => {
     reading = true;
     const info = await ask(path).then((state) => state.console_info, (error) => ({ problem: error.message }));
@@ -97,7 +97,7 @@ export const serialConsole = (node) => {
   const search = (event) => {
     event.preventDefault();
     ask(`${path}/history?${new URLSearchParams({ search: event.target.words.value })}`).then(({ lines }) => found.replaceChildren(
-      table([['When'], ['Line', 'mono wrap']], lines.map(({ at, text }) => [minute(at), text]), 'No kept line contains this.')), failed);
+      table([['Time'], ['Line', 'mono wrap']], lines.map(({ at, text }) => [minute(at), text]), 'No line of the console history matches.')), failed);
   };
   const toggle = el('button', {
     type: 'button',

@@ -4,7 +4,7 @@ import { drawer, el, section, table } from './draw.js';
 
 /** The stages of a job (model/src/node/jobs). */
 const STAGES = {
-  Fetch: 'fetching the file', Look: 'reading the versions', Send: 'telling the BMC', Watch: 'waiting for the BMC',
+  Fetch: 'fetching the file', Look: 'reading the versions', Send: 'sending the request to the BMC', Watch: 'waiting for the BMC',
   Start: 'restarting the machine', Verify: 'waiting for the new version',
 };
 
@@ -22,10 +22,10 @@ const progress = (record, live) => {
     el('dt', {}, `Updating ${now}`),
     el('dd', {}, el('progress', { max: 100, value: percent, 'aria-label': `Update of ${now}` }), ` ${words ?? STAGES[jobs.current.stage]}`,
       jobs.failed_transfers > 0 && ` (attempt ${jobs.failed_transfers + 1})`),
-    later.length > 0 && [el('dt', {}, 'Then'), el('dd', {}, later.join(', '))]);
+    later.length > 0 && [el('dt', {}, 'Next'), el('dd', {}, later.join(', '))]);
 };
 
-const versionTable = (components) => table([['Component', 'mono'], ['Version', 'mono'], ['First seen with', 'mono'], ['Model']],
+const versionTable = (components) => table([['Component', 'mono'], ['Version', 'mono'], ['Initial version', 'mono'], ['Model']],
   components.map((one) => [one.component, one.current_version, one.initial_version, [one.vendor, one.model].filter(Boolean).join(' ') || '–']),
   'No versions are recorded.');
 
@@ -41,7 +41,7 @@ const volumeTable = (disks) => table([['Volume'], ['Level'], ['Size'], ['Control
 export const firmwareAndRaid = () => {
   const [update, versions, volumes] = [el('div', {}), el('div', {}), el('div', {})];
   const firmware = section('Firmware', null, update, versions);
-  const raid = section('RAID', 'as the last RAID step left it', volumes);
+  const raid = section('RAID', 'after the last RAID step', volumes);
   firmware.hidden = raid.hidden = true;
   const draw = drawer();
   return {

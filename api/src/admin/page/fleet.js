@@ -6,7 +6,7 @@ const GAP = 14;
 const HEAD = 18;
 const CELL_MAX = 22;
 const POWER = ['unknown', 'off', 'on'];
-const CARE = ['fine', 'at work', 'in maintenance', 'needs somebody'];
+const CARE = ['OK', 'busy', 'in maintenance', 'needs attention'];
 const COLOURS = {
   attention: { of: (all, at) => all.care[at], words: () => CARE, tones: ['--fine', '--accent', '--warn', '--bad'] },
   power: { of: (all, at) => all.power[at], words: () => POWER, tones: ['--unknown', '--off', '--on'] },
@@ -39,7 +39,7 @@ const ACTIONS = [
   ['Reboot', (name) => ask(`/v1/nodes/${name}/states/power`, 'PUT', { target: 'rebooting' })],
   ['Set maintenance', (name, reason) => ask(`/v1/nodes/${name}/maintenance`, 'PUT', { reason }), true],
   ['End maintenance', (name) => ask(`/v1/nodes/${name}/maintenance`, 'DELETE')],
-  ['Read power state', (name) => ask(`/admin/v1/nodes/${name}/sync`, 'POST', {}), false, 'asked'],
+  ['Read power state', (name) => ask(`/admin/v1/nodes/${name}/sync`, 'POST', {}), false, 'requested'],
 ];
 
 const tone = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
@@ -58,7 +58,7 @@ const each = async (names, act, tell, did = 'done') => {
     }
   };
   await Promise.all(Array.from({ length: AT_ONCE }, worker));
-  if (failed.length > FAILURES_MAX) failed.push(`Stopped: ${count(rest.length)} machines were left alone.`);
+  if (failed.length > FAILURES_MAX) failed.push(`Stopped: ${count(rest.length)} machines were skipped.`);
   return failed;
 };
 
@@ -97,7 +97,7 @@ export const fleet = ({ root, query }) => {
     try { await refresh(); } catch (error) { trouble(error.message); return; }
     const chosen = sorted;
     const text = [`${count(chosen.length)} machines: `, chosen.slice(0, 20).join(', '), chosen.length > 20 ? ` and ${count(chosen.length - 20)} more.` : '.',
-      ` ${AT_ONCE} at a time; it stops after ${FAILURES_MAX} failures.`];
+      ` ${AT_ONCE} at a time; it stops after more than ${FAILURES_MAX} failures.`];
     const agreed = await confirm(`${title}?`, text, title, Boolean(needsReason));
     if (!agreed) return;
     const failed = await each(chosen, (name) => act(name, agreed), (state) => { progress.textContent = `${title}: ${state}`; }, did);
@@ -105,7 +105,7 @@ export const fleet = ({ root, query }) => {
     read = -Infinity;
   };
   const buttons = el('div', { class: 'actions' },
-    select ? ACTIONS.map((action) => el('button', { type: 'button', onclick: () => run(action) }, action[0])) : 'To do something to machines, select them in the field at the top: by name, address, or words such as state=available.');
+    select ? ACTIONS.map((action) => el('button', { type: 'button', onclick: () => run(action) }, action[0])) : 'For bulk actions, enter a selector in the search field: names, addresses, or filters such as state=available.');
   root.replaceChildren(
     heading('Fleet'),
     el('section', {}, el('h2', {}, 'Fleet', note), el('div', { class: 'controls' }, choice('by', GROUPS), choice('colour', COLOURS), legend),
@@ -242,7 +242,7 @@ export const fleet = ({ root, query }) => {
     }
     read = performance.now();
     places = new Map(all.name.map((name, at) => [name, at]));
-    note.textContent = select ? `${count(all.name.length)} of ${count(all.total)} nodes fit ${select}${all.warning ? `; ${all.warning}` : ''}` : `${count(all.total)} nodes`;
+    note.textContent = select ? `${count(all.name.length)} of ${count(all.total)} nodes match ${select}${all.warning ? `; ${all.warning}` : ''}` : `${count(all.total)} nodes`;
     sorted = Array.from(arrange(), (at) => all.name[at]);
     list();
     draw();

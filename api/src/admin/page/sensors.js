@@ -36,7 +36,7 @@ const reading = ({ name, value, unit, health }) => el('li', {}, el('span', {}, n
 
 const events = ({ total, problem, entries }) => [
   problem && el('p', { class: 'none' }, problem),
-  total !== null && table([['Clock of the BMC'], ['Severity'], ['Event', 'wrap']], entries.map(({ at, severity, message }) =>
+  total !== null && table([['BMC time'], ['Severity'], ['Event', 'wrap']], entries.map(({ at, severity, message }) =>
     [at ? el('time', { datetime: at }, new Date(at).toLocaleString()) : '–', healthTag(severity), message]), 'The log is empty.'),
 ].filter(Boolean);
 

@@ -174,7 +174,7 @@ impl Keystone {
             return Ok(person);
         }
         let checked = timeout(ANSWER_WITHIN, self.check(token)).await;
-        let late = || format!("no answer within {} s", ANSWER_WITHIN.as_secs()).into();
+        let late = || format!("no response within {} s", ANSWER_WITHIN.as_secs()).into();
         let token = match checked.unwrap_or_else(|_| Err(late())) {
             Ok(Some(token)) => token,
             Ok(None) => return Err(self.refusal()),
@@ -183,9 +183,10 @@ impl Keystone {
                 tracing::warn!(
                     url = &*self.url,
                     error,
-                    "could not ask Keystone about a token"
+                    "could not validate a token with Keystone"
                 );
-                let text = "Keystone cannot be asked about the token at the moment; please retry.";
+                let text =
+                    "The token cannot be validated with Keystone at the moment; please retry.";
                 return Err(ApiError::unavailable(text, 1));
             }
         };
@@ -226,7 +227,7 @@ impl Keystone {
         match answer.status() {
             StatusCode::OK => {}
             StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => return Ok(None),
-            status => return Err(format!("it answers {status}").into()),
+            status => return Err(format!("it responded with {status}").into()),
         }
         let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX);
         let body: Body = serde_json::from_slice(&body.collect().await?.to_bytes())?;

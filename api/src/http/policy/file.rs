@@ -84,7 +84,7 @@ impl Policy {
         for (name, text) in given.unwrap_or_default() {
             let wrong = |reason: String| format!("rule {name}: {reason}");
             let text = text.ok_or_else(|| {
-                wrong("it has no text; write \"!\" for nobody or \"@\" for everybody".to_owned())
+                wrong("it is empty; write \"!\" for nobody or \"@\" for everybody".to_owned())
             })?;
             let check = parse(&text).map_err(wrong)?;
             check_facts(&check).map_err(wrong)?;
@@ -242,10 +242,10 @@ mod tests {
             .map(|n| format!("r{n}: rule:r{0} or rule:r{0}\n", n + 1))
             .collect();
         for (text, reason) in [
-            ("a: role", "rule a: \"role\" is no check"),
+            ("a: role", "rule a: \"role\" is not a check"),
             ("a: rule:b", "there is no rule b"),
             ("a: rule:b\nb: not rule:a", "refers to itself"),
-            ("a:", "rule a: it has no text"),
+            ("a:", "rule a: it is empty"),
             ("a: ' '", "rule a: it ends"),
             ("- a", ""),
             ("a: [", ""),

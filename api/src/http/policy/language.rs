@@ -127,7 +127,7 @@ fn alone(mut checks: Vec<Check>) -> Result<Check, Vec<Check>> {
 
 fn one(rest: &mut &[&str], room: usize) -> Result<Check, String> {
     let room = room.checked_sub(1).ok_or_else(|| {
-        format!("more than {NESTING_MAX} brackets or `not` inside each other; use further rules")
+        format!("more than {NESTING_MAX} nested parentheses or `not`; use further rules")
     })?;
     if take(rest, "not") {
         return Ok(Check::Not(Box::new(one(rest, room)?)));
@@ -137,7 +137,7 @@ fn one(rest: &mut &[&str], room: usize) -> Result<Check, String> {
         return if take(rest, ")") {
             Ok(inner)
         } else {
-            Err("a closing bracket is missing".to_owned())
+            Err("a closing parenthesis is missing".to_owned())
         };
     }
     let Some((word, others)) = rest.split_first() else {
@@ -152,9 +152,7 @@ fn one(rest: &mut &[&str], room: usize) -> Result<Check, String> {
             of_caller: of_caller.into(),
             value: operand(value)?,
         }),
-        _ => Err(format!(
-            "\"{word}\" is no check; one looks like role:member"
-        )),
+        _ => Err(format!("\"{word}\" is not a check such as role:member")),
     }
 }
 

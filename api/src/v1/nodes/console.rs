@@ -240,7 +240,7 @@ pub(crate) async fn input(cluster: Handle, call: Call) -> Result<Reply, ApiError
     let keys = keys
         .ok_or_else(|| {
             ApiError::bad(format!(
-                "{KEYSTROKES} must be a text of at most {KEYS_MAX} bytes."
+                "{KEYSTROKES} must be a string of at most {KEYS_MAX} bytes."
             ))
         })?
         .into();

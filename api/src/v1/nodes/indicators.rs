@@ -133,7 +133,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     let id = light.name.rsplit_once('@').map_or("", |(id, _)| id);
     let wish = Component::parse(light.component).zip(IndicatorState::parse(wanted));
     let (component, state) =
-        wish.ok_or_else(|| ApiError::internal("A light of an unknown kind."))?;
+        wish.ok_or_else(|| ApiError::internal("An indicator of an unknown kind."))?;
     let command = BmcCommand::SetIndicator(machine::Indicator {
         component,
         id: id.into(),

@@ -240,7 +240,7 @@ fn raw(given: &Map<String, Value>) -> Result<Box<str>, ApiError> {
     };
     if let Some(odd) = bytes.split_whitespace().find(|word| !is_byte(word)) {
         return Err(ApiError::bad(format!(
-            "raw_bytes: '{odd}' is no byte; write 0 to 255 or 0x00 to 0xff"
+            "raw_bytes: '{odd}' is not a byte; write 0 to 255 or 0x00 to 0xff"
         )));
     }
     Ok(bytes.into())
