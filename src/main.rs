@@ -12,6 +12,8 @@ mod contract;
 mod help;
 mod logging;
 mod output;
+#[cfg(test)]
+mod reference;
 mod run;
 mod runtimes;
 mod signals;

@@ -1,21 +1,39 @@
-//! `docs`: writes the files that are generated from code. Tests of that code fail if a file does not match it.
+//! `docs`: writes the files that are generated from code. Tests fail if a file is outdated.
 
+#[cfg(test)]
+#[path = "../../../tests/contract/generated.rs"]
+mod generated;
+
+use crate::driver_info;
 use anyhow::Context as _;
+use baton_config::document;
 use std::path::Path;
+
+/// The path and the text of each file.
+fn files() -> [(&'static str, String); 3] {
+    [
+        ("config/baton.sample.toml", document::sample()),
+        ("docs/reference/configuration.md", document::reference()),
+        ("docs/reference/driver-info.md", driver_info::page()),
+    ]
+}
 
 /// Writes all of them and returns their paths.
 pub(crate) fn write(root: &Path) -> anyhow::Result<Vec<&'static str>> {
-    let files = [
-        ("config/baton.sample.toml", baton_config::document::sample()),
-        (
-            "docs/reference/configuration.md",
-            baton_config::document::reference(),
-        ),
-    ];
     let mut written = Vec::new();
-    for (path, text) in files {
+    for (path, text) in files() {
         std::fs::write(root.join(path), text).with_context(|| format!("writing {path}"))?;
         written.push(path);
     }
     Ok(written)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_generated_files_are_up_to_date() {
+        for (path, text) in super::files() {
+            super::generated::check(path, &text);
+        }
+    }
 }

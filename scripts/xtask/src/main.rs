@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod contract;
 mod docs;
+mod driver_info;
 mod tidy;
 
 use anyhow::Context as _;

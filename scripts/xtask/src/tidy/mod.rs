@@ -3,13 +3,16 @@
 //! Each rule reads the files as text and returns findings. None of them writes.
 
 mod circles;
+mod driver_keys;
 mod edges;
 mod formats;
 mod headers;
 mod invariants;
 mod licences;
+mod menu;
 mod pages;
 mod paths;
+mod releases;
 pub(crate) mod tree;
 mod words;
 
@@ -60,10 +63,13 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
         circles::check,
         headers::check,
         words::check,
+        menu::check,
         pages::check,
         paths::check,
         formats::check,
         invariants::check,
+        driver_keys::check,
+        releases::check,
     ];
     let mut findings: Vec<_> = rules.iter().flat_map(|rule| rule(&tree)).collect();
     findings.extend(licences::check(root)?);

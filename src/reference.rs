@@ -1,0 +1,150 @@
+//! Generates `docs/reference/command-line.md` from the help texts.
+
+#[path = "../tests/contract/generated.rs"]
+mod generated;
+
+use crate::cli::{Cli, EXIT_CONFIG, EXIT_STORE};
+use clap::{Arg, Command, CommandFactory as _};
+
+const INTRODUCTION: &str = "\
+# Command line
+
+<!-- Generated from the help texts by `UPDATE_DOCS=1 cargo nextest run -p baton reference`. Edit there. -->
+
+`baton help COMMAND` prints the same descriptions. `baton --version` prints the version and its
+feature level, as `baton X.Y.Z (feature level N)`. A `SELECTOR` [selects nodes](admin-api.md#select-nodes).
+Scripts can rely on commands, options, JSON and exit codes, but [not on other output](stability.md).
+";
+
+/// Options that many commands share. The page describes them once.
+const COMMON: [&str; 3] = ["config", "admin", "json"];
+
+const EXIT_CODES: [(u8, &str); 5] = [
+    (0, "The command succeeded."),
+    (1, "The command failed."),
+    (2, "The command line is invalid."),
+    (
+        EXIT_STORE,
+        "The data directory cannot be opened. Another start may succeed.",
+    ),
+    (
+        EXIT_CONFIG,
+        "A restart does not help: for example, the configuration is invalid, or the conductor is \
+         not a member of a cluster.",
+    ),
+];
+
+/// The commands that have no subcommands, each with its full name.
+fn leaves<'a>(command: &'a Command, name: &str) -> Vec<(String, &'a Command)> {
+    if !command.has_subcommands() {
+        return vec![(name.to_owned(), command)];
+    }
+    let subcommands = command.get_subcommands();
+    subcommands
+        .flat_map(|sub| leaves(sub, &format!("{name} {}", sub.get_name())))
+        .collect()
+}
+
+/// `--at-once N`, `NODE` or `SELECTOR...`
+fn syntax(arg: &Arg) -> String {
+    let value = arg.get_value_names().and_then(<[_]>::first);
+    let value = value.map(ToString::to_string).unwrap_or_default();
+    let takes_many = matches!(arg.get_action(), clap::ArgAction::Append);
+    match arg.get_long() {
+        None if takes_many => format!("{value}..."),
+        None => value,
+        Some(long) if arg.get_action().takes_values() => format!("--{long} {value}"),
+        Some(long) => format!("--{long}"),
+    }
+}
+
+/// clap removes the period from the end of a help text.
+fn sentence(help: Option<&clap::builder::StyledStr>) -> String {
+    let help = help.expect("each command and argument has a help text");
+    format!("{}.", help.to_string().trim_end_matches('.'))
+}
+
+fn row(arg: &Arg) -> String {
+    let short = arg.get_short().map(|short| format!("`-{short}`, "));
+    let mut meaning = vec![sentence(arg.get_help())];
+    if arg.get_action().takes_values() {
+        let choices = arg.get_possible_values();
+        let choices: Vec<_> = choices
+            .iter()
+            .map(|one| one.get_name().to_owned())
+            .collect();
+        meaning
+            .extend((!choices.is_empty()).then(|| format!("One of `{}`.", choices.join("`, `"))));
+        let default = arg.get_default_values().first();
+        meaning.extend(default.map(|value| format!("Default: `{}`.", value.display())));
+    }
+    let variable = arg.get_env();
+    meaning.extend(variable.map(|name| format!("Environment: `{}`.", name.display())));
+    let (short, meaning) = (short.unwrap_or_default(), meaning.join(" "));
+    format!("| {short}`{}` | {meaning} |\n", syntax(arg))
+}
+
+fn table<'a>(args: impl Iterator<Item = &'a Arg>) -> String {
+    let rows: String = args.map(row).collect();
+    if rows.is_empty() {
+        return rows;
+    }
+    format!("\n| argument | meaning |\n|---|---|\n{rows}")
+}
+
+fn is_common(arg: &Arg) -> bool {
+    arg.get_long().is_some_and(|long| COMMON.contains(&long))
+}
+
+fn section(name: &str, command: &Command) -> String {
+    let args = || command.get_arguments().filter(|arg| !arg.is_hide_set());
+    let in_usage = |arg: &&Arg| arg.is_positional() || arg.is_required_set() || is_common(arg);
+    let mut usage = vec![name.to_owned()];
+    usage.extend(args().filter(in_usage).map(|arg| {
+        if arg.is_required_set() {
+            syntax(arg)
+        } else {
+            format!("[{}]", syntax(arg))
+        }
+    }));
+    usage.extend((!args().all(|arg| in_usage(&arg))).then(|| "[OPTIONS]".to_owned()));
+    format!(
+        "\n## {name}\n\n`{}`\n\n{}\n{}",
+        usage.join(" "),
+        sentence(command.get_about()),
+        table(args().filter(|arg| !is_common(arg)))
+    )
+}
+
+fn page() -> String {
+    let baton = Cli::command();
+    let status = baton.find_subcommand("status").expect("it exists");
+    let mut page = format!(
+        "{INTRODUCTION}\n## Common options\n{}\n## Exit codes\n\n| code | meaning |\n|---|---|\n",
+        table(status.get_arguments().filter(|arg| is_common(arg)))
+    );
+    page.extend(EXIT_CODES.map(|(code, meaning)| format!("| {code} | {meaning} |\n")));
+    let mut commands = leaves(&baton, "baton");
+    commands.sort_by(|one, other| one.0.cmp(&other.0));
+    page.extend(
+        commands
+            .iter()
+            .map(|(name, command)| section(name, command)),
+    );
+    page
+}
+
+#[test]
+fn the_command_line_page_is_up_to_date() {
+    generated::check("docs/reference/command-line.md", &page());
+}
+
+#[test]
+fn the_page_has_every_exit_code_of_the_contract() {
+    let contract = include_str!("../tests/contract/exit-codes.txt");
+    for line in contract.lines().filter(|line| !line.starts_with('#')) {
+        let code = line.split_whitespace().next().expect("a code");
+        let is_listed = EXIT_CODES.iter().any(|(one, _)| one.to_string() == code);
+        assert!(is_listed, "{line}");
+    }
+}
