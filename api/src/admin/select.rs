@@ -58,13 +58,6 @@ impl Mark {
         is_uuid.then(|| Self::Uuid(word.to_owned()))
     }
 
-    fn word(&self) -> String {
-        match self {
-            Self::Mac(word) | Self::Uuid(word) => word.clone(),
-            Self::Bmc(address) => address.to_string(),
-        }
-    }
-
     fn is_of(&self, state: &ClusterState, node: &NodeRecord) -> bool {
         match self {
             Self::Mac(address) => {
@@ -203,7 +196,7 @@ impl Selector {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let words: Vec<&str> = text.split_whitespace().collect();
         if words.len() > WORDS_MAX {
-            return Err(format!("more than {WORDS_MAX} words"));
+            return Err(format!("the selector has more than {WORDS_MAX} terms"));
         }
         let mut selector = Self::default();
         for word in words {
@@ -220,10 +213,10 @@ impl Selector {
 
     /// What some node has to have, or somebody has mistyped it: names, and values that can be any.
     pub(super) fn expected(&self) -> Expected {
-        let names = self
-            .names
-            .iter()
-            .filter(|name| !name.contains('*') && Mark::parse(name).is_none());
+        let names = self.names.iter().filter(|name| !name.contains('*'));
+        let marks = names
+            .clone()
+            .filter_map(|name| Some((name.clone(), Mark::parse(name)?)));
         let tests = self
             .tests
             .iter()
@@ -234,7 +227,7 @@ impl Selector {
         let former = self.tests.iter().filter(|test| test.is_former);
         Expected {
             names: names.cloned().collect(),
-            marks: self.marks.clone(),
+            marks: marks.collect(),
             values: values.map(|(of, wanted)| (of, wanted.clone())).collect(),
             former: former.flat_map(|test| test.wanted.clone()).collect(),
             is_misread: false,
@@ -291,7 +284,7 @@ impl Test {
             .find_map(|start| Some((*start == "age>", word.strip_prefix(start)?)))
         {
             let span = span_of(span)
-                .ok_or_else(|| format!("'{span}' is no time; use 30s, 10m, 2h or 3d"))?;
+                .ok_or_else(|| format!("'{span}' is not a duration; use 30s, 10m, 2h or 3d"))?;
             return Ok(Self {
                 of: Of::Age(span),
                 wanted: Vec::new(),
@@ -309,7 +302,7 @@ impl Test {
         let (_, of) = *known.ok_or_else(|| {
             let names: Vec<&str> = KEYS.iter().map(|(name, _)| *name).collect();
             format!(
-                "there is no '{key}'; use a name, age>10m, or one of {}",
+                "unknown filter '{key}'; use a name, age>10m, or one of {}",
                 names.join(", ")
             )
         })?;
@@ -320,7 +313,7 @@ impl Test {
         });
         if let Some(wrong) = wrong {
             let values = values.join(", ");
-            return Err(format!("no {key} is '{wrong}'; use one of {values}"));
+            return Err(format!("invalid {key} '{wrong}'; use one of {values}"));
         }
         if is_former && is_negated && wanted.iter().any(|wanted| wanted == "none") {
             // For a conductor that is nearly every node, for a project perhaps none.
@@ -352,7 +345,8 @@ impl Test {
 /// See [`Selector::expected`].
 pub(super) struct Expected {
     names: HashSet<String>,
-    marks: Vec<Mark>,
+    /// What some of these names may mean besides the name of a node.
+    marks: Vec<(String, Mark)>,
     values: Vec<(Of, String)>,
     /// What was asked for with the former word for `conductor`.
     former: Vec<String>,
@@ -367,13 +361,11 @@ impl Expected {
             self.names.remove(&name);
             self.names.remove(&node.id.to_string());
         }
-        self.marks.retain(|mark| {
-            let is_named = || {
-                node.name
-                    .as_deref()
-                    .is_some_and(|name| name.to_lowercase() == mark.word())
-            };
-            !(mark.is_of(state, node) || is_named())
+        self.marks.retain(|(name, mark)| {
+            if mark.is_of(state, node) {
+                self.names.remove(name);
+            }
+            self.names.contains(name)
         });
         self.values
             .retain(|(of, wanted)| !is_like(wanted, &of.value(state, node).to_lowercase()));
@@ -392,10 +384,9 @@ impl Expected {
 
     /// What no node has had.
     pub(super) fn missing(self) -> Option<String> {
-        let mut marks = self.marks.iter().map(Mark::word);
-        let name = self.names.into_iter().next().or_else(|| marks.next());
+        let name = self.names.into_iter().min();
         let name = name.map(|name| {
-            format!("there is no node '{name}'; `{name}*` means all that begin so, `*{name}*` all that have it in their names")
+            format!("there is no node '{name}'; `{name}*` matches names with this prefix, `*{name}*` names that contain it")
         });
         let value = self.values.into_iter().next();
         name.or_else(|| value.map(|(of, value)| format!("no node has the {} '{value}'", of.key())))
@@ -434,6 +425,9 @@ fn span_of(text: &str) -> Option<Duration> {
     let count: u32 = text.strip_suffix(unit)?.parse().ok()?;
     Some(Duration::from_secs(u64::from(count) * seconds))
 }
+
+#[cfg(test)]
+mod properties;
 
 #[cfg(test)]
 mod tests {

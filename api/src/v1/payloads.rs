@@ -157,17 +157,24 @@ fn mask_settings_and_urls(value: &mut Value) {
     }
 }
 
-/// Masks the login of a URL, and its query, which may be a signature.
+/// Masks the login of each URL in a word, and all from the first query on, which may be a signature.
 fn mask_url(word: &str) -> String {
     let Some((scheme, rest)) = word.split_once("://") else {
         return word.to_owned();
     };
-    let (server, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-    let server = server
-        .rsplit_once('@')
-        .map_or_else(|| server.to_owned(), |(_, host)| format!("{MASK}@{host}"));
-    match path.split_once('?') {
-        Some((path, _)) => format!("{scheme}://{server}{path}?{MASK}"),
-        None => format!("{scheme}://{server}{path}"),
-    }
+    let (places, query) = match rest.split_once('?') {
+        Some((places, _)) => (places, format!("?{MASK}")),
+        None => (rest, String::new()),
+    };
+    let places = places.split("://").map(|place| {
+        let (server, path) = place.split_at(place.find('/').unwrap_or(place.len()));
+        match server.rsplit_once('@') {
+            Some((_, host)) => format!("://{MASK}@{host}{path}"),
+            None => format!("://{place}"),
+        }
+    });
+    format!("{scheme}{}{query}", places.collect::<String>())
 }
+
+#[cfg(test)]
+mod properties;

@@ -39,10 +39,14 @@ fn without_credentials(image: &str) -> String {
         .map_or((image, String::new()), |(place, _)| {
             (place, format!("?{MASK}"))
         });
-    match (place.split_once("://"), place.rsplit_once('@')) {
-        (Some((scheme, _)), Some((_, rest))) => format!("{scheme}://{MASK}@{rest}{query}"),
-        _ => format!("{place}{query}"),
-    }
+    let Some((login, rest)) = place.rsplit_once('@') else {
+        return format!("{place}{query}");
+    };
+    // A share is written `//user@host/path` or `user@host:/path`, without a scheme.
+    let scheme = login.split_once("://").map(|(scheme, _)| scheme.len() + 3);
+    let kept = scheme.unwrap_or(if login.starts_with("//") { 2 } else { 0 });
+    let start = login.get(..kept).unwrap_or_default();
+    format!("{start}{MASK}@{rest}{query}")
 }
 
 /// `GET …/vmedia`.
@@ -104,3 +108,6 @@ pub(crate) async fn eject(cluster: Handle, call: Call) -> Result<Reply, ApiError
     let command = BmcCommand::EjectMedia(Some("cd".into()));
     change(&cluster, &call, command).await
 }
+
+#[cfg(test)]
+mod properties;
