@@ -130,9 +130,10 @@ impl CommandReport {
         let managers = result
             .get(format!("{}_steps", kind.as_str()))?
             .as_object()?;
-        let steps = managers
-            .values()
-            .flat_map(|steps| steps.as_array().into_iter().flatten())
+        let lists: Option<Vec<_>> = managers.values().map(Value::as_array).collect();
+        let steps = lists?
+            .into_iter()
+            .flatten()
             .map(|step| step.as_object().map(Json::from_map))
             .collect::<Option<_>>()?;
         let version = result
@@ -164,3 +165,6 @@ impl CommandReport {
         STANDARD.decode(text).ok()
     }
 }
+
+#[cfg(test)]
+mod properties;

@@ -42,6 +42,9 @@ pub(super) fn read(header: Option<&str>, bytes: u64) -> Wanted {
 }
 
 #[cfg(test)]
+mod properties;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -81,7 +81,12 @@ fn has(answer: &Value, vlans: &PortVlans) -> bool {
     let leaf = |name| member(content(answer, "config"), name);
     // Switches show their default, VLAN 1, in leaves that nobody has set.
     let is = |name, wanted: Option<u16>| {
-        leaf(name).as_u64().unwrap_or(1) == u64::from(wanted.unwrap_or(1))
+        let id = match leaf(name) {
+            Value::Null => Some(1),
+            Value::String(id) => id.parse().ok(),
+            id => id.as_u64(),
+        };
+        id == Some(u64::from(wanted.unwrap_or(1)))
     };
     if vlans.tagged.0.is_empty() {
         return leaf("interface-mode") == "ACCESS" && is("access-vlan", vlans.native);
@@ -112,6 +117,9 @@ fn content<'a>(answer: &'a Value, name: &str) -> &'a Value {
         inner => inner,
     }
 }
+
+#[cfg(test)]
+mod properties;
 
 #[cfg(test)]
 mod tests {

@@ -34,7 +34,10 @@ impl WebAddress {
             return Err("the address begins with neither http:// nor https://");
         }
         let text = text.split('#').next().unwrap_or_default();
-        if text.ends_with("://") {
+        if text
+            .split_once("://")
+            .is_some_and(|(_, rest)| rest.is_empty())
+        {
             return Err("the address names no host");
         }
         let uri: Uri = text
@@ -43,7 +46,16 @@ impl WebAddress {
         if uri.host().is_none_or(str::is_empty) {
             return Err("the address names no host");
         }
-        Ok(Self(text.into()))
+        let address = Self(text.into());
+        // Otherwise the default port would be used, and the beginning of a password shown.
+        let host = address.host();
+        let has_port = Some(host.strip_suffix(':').unwrap_or(&host)) != uri.host();
+        if has_port && uri.port_u16().is_none() {
+            return Err(
+                "the port of the address is not a number up to 65535; in a password, /, ? and # must be written as %2F, %3F and %23",
+            );
+        }
+        Ok(address)
     }
 
     /// The address itself, with whatever secrets are in it.
@@ -122,6 +134,9 @@ impl fmt::Debug for WebAddress {
 }
 
 #[cfg(test)]
+mod properties;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
@@ -136,6 +151,7 @@ mod tests {
         assert_eq!(address.credentials(), Some("me:pw"));
         assert_eq!(address.path(), "/a/b.raw");
         assert_eq!(WebAddress::parse("http://h").unwrap().path(), "/");
+        assert_eq!(WebAddress::parse("http://h/a?b=://").unwrap().path(), "/a");
     }
 
     #[test]

@@ -93,3 +93,6 @@ pub(super) fn choose<'a>(
             ),
         })
 }
+
+#[cfg(test)]
+mod properties;

@@ -1,0 +1,78 @@
+//! Generated reports of the agent: only success has a result, and no step is lost.
+
+use super::*;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use serde_json::json;
+
+fn text() -> impl Strategy<Value = String> {
+    ("(?s:.){0,30}", select(vec![1, 1, 200])).prop_map(|(text, times)| text.repeat(times))
+}
+
+/// Neither a list nor an object.
+fn scalar() -> impl Strategy<Value = Value> {
+    prop_oneof![
+        Just(Value::Null),
+        any::<i64>().prop_map(Value::from),
+        text().prop_map(Value::from),
+    ]
+}
+
+fn steps_of(managers: &Map<String, Value>) -> Option<Vec<Value>> {
+    let report =
+        json!({"command_status": "SUCCEEDED", "command_result": {"clean_steps": managers}});
+    let steps = CommandReport::read(&report)
+        .unwrap()
+        .steps(Flow::Clean)?
+        .steps;
+    Some(steps.iter().map(|step| step.to_map().into()).collect())
+}
+
+proptest! {
+    #[test]
+    fn only_a_command_that_succeeded_has_a_result(
+        status in "SUCCEEDED|RUNNING|FAILED|(CLEAN_)?VERSION_MISMATCH|succeeded|SUCCEEDED.|.{0,9}",
+        logs in vec(any::<u8>(), 12..40),
+    ) {
+        let result = json!({"system_logs": STANDARD.encode(&logs)});
+        let report = CommandReport::read(&json!({"command_status": status, "command_result": result}));
+        let shown = format!("{report:?}");
+        prop_assert!(!shown.contains(&STANDARD.encode(&logs)));
+        let found = report.ok().and_then(|report| report.system_logs());
+        prop_assert_eq!(found, (status == "SUCCEEDED").then_some(logs));
+    }
+
+    #[test]
+    fn a_failure_is_one_short_line_whatever_the_agent_says(
+        error in prop_oneof![
+            scalar(),
+            (scalar(), scalar()).prop_map(|(message, details)| json!({"message": message, "details": details})),
+        ],
+    ) {
+        let report = CommandReport::read(&json!({"command_status": "FAILED", "command_error": error}));
+        let CommandState::Failed(failure) = report.unwrap().state else {
+            panic!("it is no failure");
+        };
+        let shown = failure.to_string();
+        prop_assert!(!shown.contains(char::is_control));
+        prop_assert!(shown.chars().count() <= 4096, "it does not fit into last_error");
+    }
+
+    /// A cleaning whose steps were dropped would succeed without erasing the disks.
+    #[test]
+    fn the_steps_of_all_managers_are_read_or_none(
+        names in vec(vec("[a-z]{1,5}", 0..3), 1..4),
+        wrong in scalar(),
+        is_in_list in any::<bool>(),
+        which in any::<Index>(),
+    ) {
+        let step = |name: &String| json!({"step": name, "priority": 10});
+        let lists = names.iter().map(|names| names.iter().map(step).collect::<Value>());
+        let mut managers: Map<String, Value> = lists.enumerate().map(|(n, list)| (n.to_string(), list)).collect();
+        prop_assert_eq!(steps_of(&managers), Some(names.iter().flatten().map(step).collect()));
+
+        managers[&which.index(names.len()).to_string()] = if is_in_list { json!([wrong]) } else { wrong };
+        prop_assert_eq!(steps_of(&managers), None);
+    }
+}
