@@ -111,3 +111,6 @@ async fn log_in(bmc: &str, vnc: &VncTarget, login: Login<'_>) -> io::Result<Opti
         server
     }))
 }
+
+#[cfg(test)]
+mod properties;

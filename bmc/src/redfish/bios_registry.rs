@@ -191,3 +191,6 @@ impl Conversation<'_> {
         described.map(Some).map_err(|why| self.garbled(&why))
     }
 }
+
+#[cfg(test)]
+mod properties;

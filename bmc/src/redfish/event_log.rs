@@ -239,3 +239,6 @@ fn entry_mark(entry: &Value) -> u64 {
     let at = created(entry).map_or_else(|| entry["Created"].to_string(), |at| at.0.to_string());
     mark_of(format!("{at} {}", message(entry)))
 }
+
+#[cfg(test)]
+mod properties;

@@ -92,7 +92,9 @@ fn task(resource: &Value) -> Option<Task> {
 /// BMCs quote the address of the firmware, and whoever knows it can fetch the file.
 fn without_addresses(words: &str) -> String {
     let words = words.split(' ').map(|word| {
-        if word.contains("/firmware/") {
+        // A text that was shortened may end after the token and before `/firmware/`.
+        let is_cut = word.contains('/') && word.contains('…');
+        if is_cut || word.contains("/firmware/") {
             "***"
         } else {
             word
@@ -311,3 +313,6 @@ impl Conversation<'_> {
         Ok(found)
     }
 }
+
+#[cfg(test)]
+mod properties;

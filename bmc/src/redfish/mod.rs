@@ -43,6 +43,8 @@ mod sensors;
 mod session;
 mod stats;
 mod storage;
+#[cfg(test)]
+mod strategies;
 mod stream;
 mod system;
 mod tls;

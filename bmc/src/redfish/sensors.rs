@@ -244,3 +244,6 @@ fn numbered(mut all: Vec<Sensor>) -> Vec<Sensor> {
     }
     all
 }
+
+#[cfg(test)]
+mod properties;

@@ -67,6 +67,10 @@ fn drive((path, found): &(Uri, Value)) -> Drive {
 fn volume((path, found): &(Uri, Value)) -> Volume {
     let mut drives: Vec<_> = links(found, "/Links/Drives").iter().map(plain).collect();
     drives.sort();
+    // A volume that names no disks may be on any. One that names only some would leave others free.
+    if found["Links"]["Drives"].as_array().map(Vec::len) != Some(drives.len()) {
+        drives.clear();
+    }
     let mut names = found["Identifiers"].as_array().into_iter().flatten();
     let wwn = names
         .find(|name| name["DurableNameFormat"] == "NAA")
@@ -214,3 +218,6 @@ impl Conversation<'_> {
         })
     }
 }
+
+#[cfg(test)]
+mod properties;

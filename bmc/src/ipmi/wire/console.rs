@@ -50,3 +50,6 @@ impl Encode for ConsolePacket<'_> {
         out.extend_from_slice(self.text);
     }
 }
+
+#[cfg(test)]
+mod properties;
