@@ -1,4 +1,5 @@
-//! Each file that a page names exists: in `backticks` from the root of the repository or from the page, in links from the page.
+//! Each file that a page names exists: in `backticks` from the root of the repository or from the
+//! page, in links from the page. So does each heading that a link names.
 
 use super::Finding;
 use super::tree::Tree;
@@ -23,8 +24,13 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
             let named = line.split('`').skip(1).step_by(2);
             let named = named.filter(|word| is_path(word, &tops)).map(str::to_owned);
             let gone = named
-                .chain(linked(page, line))
+                .chain(linked(page, line).map(|(path, _)| path))
                 .filter(|path| !is_known(path));
+            let without_heading = linked(page, line).filter_map(|(path, anchor)| {
+                let (text, anchor) = (tree.get(&path)?, anchor?);
+                (!has_heading(text, anchor)).then(|| format!("{path}#{anchor}"))
+            });
+            let gone = gone.chain(without_heading);
             findings.extend(
                 gone.map(|path| Finding::line(page, number + 1, format!("there is no `{path}`"))),
             );
@@ -40,27 +46,45 @@ fn is_path(word: &str, tops: &BTreeSet<&str>) -> bool {
     top.is_some_and(|top| tops.contains(top)) && word.chars().all(is_plain)
 }
 
-/// The sources and pages that links lead to, from the root.
-fn linked(page: &str, line: &str) -> Vec<String> {
-    let targets = line
-        .split("](")
-        .skip(1)
-        .filter_map(|rest| rest.split([')', '#']).next());
-    let targets =
-        targets.filter(|to| !to.contains("://") && (to.ends_with(".md") || to.ends_with(".rs")));
-    let from_root = |target: &str| {
-        let mut parts: Vec<&str> = page.split('/').collect();
-        parts.pop();
-        for part in target.split('/') {
-            match part {
-                "." => {}
-                ".." => drop(parts.pop()),
-                part => parts.push(part),
-            }
+/// The sources and pages that the links in `text` lead to: path from the root, and anchor.
+pub(super) fn linked<'a>(
+    page: &'a str,
+    text: &'a str,
+) -> impl Iterator<Item = (String, Option<&'a str>)> {
+    let targets = text.split("](").skip(1);
+    let targets = targets.filter_map(|rest| rest.split(')').next());
+    targets.filter_map(move |target| {
+        let (file, anchor) = match target.split_once('#') {
+            Some(("", anchor)) => return Some((page.to_owned(), Some(anchor))),
+            Some((file, anchor)) => (file, Some(anchor)),
+            None => (target, None),
+        };
+        let is_ours = !file.contains("://") && (file.ends_with(".md") || file.ends_with(".rs"));
+        is_ours.then(|| (from_root(page, file), anchor))
+    })
+}
+
+fn from_root(page: &str, target: &str) -> String {
+    let mut parts: Vec<&str> = page.split('/').collect();
+    parts.pop();
+    for part in target.split('/') {
+        match part {
+            "." => {}
+            ".." => drop(parts.pop()),
+            part => parts.push(part),
         }
-        parts.join("/")
-    };
-    targets.map(from_root).collect()
+    }
+    parts.join("/")
+}
+
+/// An anchor is its heading in lower case, without punctuation, and with hyphens for spaces.
+fn has_heading(text: &str, anchor: &str) -> bool {
+    let mut headings = text.lines().filter(|line| line.starts_with('#'));
+    headings.any(|line| {
+        let heading = line.trim_start_matches('#').trim().to_lowercase();
+        let is_kept = |c: char| c.is_alphanumeric() || " -_".contains(c);
+        heading.replace(|c| !is_kept(c), "").replace(' ', "-") == anchor
+    })
 }
 
 #[cfg(test)]
@@ -70,11 +94,28 @@ mod tests {
     #[test]
     fn files_that_are_gone_are_found_in_words_and_links() {
         let page = "`src/a.rs`, `src/b.rs`, `src/`, `/etc/x`, `src/*.rs`\n[c](../src/c.rs) [d](d.md#here) [e](https://f/g.md)\n";
-        let tree = Tree::of(&[("src/a.rs", ""), ("docs/d.md", ""), ("docs/page.md", page)]);
+        let tree = Tree::of(&[
+            ("src/a.rs", ""),
+            ("docs/d.md", "# Here\n"),
+            ("docs/page.md", page),
+        ]);
         let found: Vec<String> = check(&tree).iter().map(ToString::to_string).collect();
         let wanted = [
             "docs/page.md:1: there is no `src/b.rs`",
             "docs/page.md:2: there is no `src/c.rs`",
+        ];
+        assert_eq!(found, wanted);
+    }
+
+    #[test]
+    fn links_to_headings_that_are_gone_are_found() {
+        let page = "## Own\n[a](#own) [b](#other) [c](d.md#set-driver_info-up) [d](d.md#own)\n";
+        let other = "# Set `driver_info` up\n";
+        let tree = Tree::of(&[("docs/d.md", other), ("docs/page.md", page)]);
+        let found: Vec<String> = check(&tree).iter().map(ToString::to_string).collect();
+        let wanted = [
+            "docs/page.md:2: there is no `docs/page.md#other`",
+            "docs/page.md:2: there is no `docs/d.md#own`",
         ];
         assert_eq!(found, wanted);
     }
