@@ -4,6 +4,7 @@
 //! the [`Reaction`]: waits, sends, keeps silent or breaks the connection.
 
 use super::account::{Account, Guard};
+use super::activity::Activity;
 use super::core::{Contacts, Core, Counters, Limits};
 use super::draw::Draw;
 use super::event_log::EventLog;
@@ -87,6 +88,7 @@ impl Bmc {
             core: Core {
                 number,
                 machine: Machine::new(blueprint.on, blueprint.timing, blueprint.journal_room),
+                activity: Activity::new(blueprint.journal_room),
                 accounts: Arc::clone(&blueprint.accounts),
                 kg: blueprint.kg.clone(),
                 guard: Guard::default(),

@@ -3,7 +3,7 @@
 use crate::redfish::personality::{self, Personality};
 use crate::redfish::tree::Tree;
 use crate::switch::SwitchLimits;
-use crate::{Account, Farm, FarmConfig, FarmError, Guests, Initial, Layout, Timing};
+use crate::{Account, AgentVersion, Farm, FarmConfig, FarmError, Guests, Initial, Layout, Timing};
 use baton_model::port::BoxFuture;
 use clap::{Args, ValueEnum};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -14,45 +14,48 @@ use std::time::Duration;
 /// What `baton bmc-sim` takes.
 #[derive(Clone, Debug, Args)]
 pub struct BmcSimArgs {
-    /// Machines that speak IPMI only.
+    /// Number of machines with IPMI only.
     #[arg(long, value_name = "N", default_value_t = 30)]
     ipmi: u32,
-    /// Machines that speak Redfish only.
+    /// Number of machines with Redfish only.
     #[arg(long, value_name = "N", default_value_t = 30)]
     redfish: u32,
-    /// Machines that speak both.
+    /// Number of machines with both protocols.
     #[arg(long, value_name = "N", default_value_t = 0)]
     both: u32,
-    /// Serve the machine whose Redfish answers are in this folder, in the form of DMTF's mockups: `redfish/v1/index.json` and so on.
-    /// `baton doctor NODE --record` writes such a folder. Can be repeated.
+    /// Replay the Redfish responses in this directory, which has the layout of a DMTF mockup
+    /// (`redfish/v1/index.json` and so on). `baton doctor NODE --record` writes such a directory.
+    /// Can be repeated.
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["ipmi", "redfish", "both"])]
     tree: Vec<PathBuf>,
-    /// Give each BMC a port of this one address; without it, each has a loopback address of its own on one port, counting up
-    /// from 127.1.0.1 (IPMI) and 127.2.0.1 (Redfish).
+    /// Serve all BMCs on this address, each on its own port. Default: each has its own loopback
+    /// address, counting up from 127.1.0.1 (IPMI) and 127.2.0.1 (Redfish).
     #[arg(long, value_name = "ADDRESS")]
     address: Option<IpAddr>,
-    /// Port of every IPMI BMC; with --address, that of the first. Port 0 takes free ones.
+    /// Port of every IPMI BMC; with `--address`, the first port. 0 selects free ports.
     #[arg(long, value_name = "PORT", default_value_t = 6230)]
     ipmi_port: u16,
-    /// Port of every Redfish BMC; with --address, that of the first. Port 0 takes free ones.
+    /// Port of every Redfish BMC; with `--address`, the first port. 0 selects free ports.
     #[arg(long, value_name = "PORT", default_value_t = 8443)]
     redfish_port: u16,
-    /// Port of the control endpoint on 127.0.0.1: look at machines, pull plugs, set faults. Port 0 takes a free one.
+    /// Port of the control endpoint on 127.0.0.1, which shows machines and injects faults. 0
+    /// selects a free port.
     #[arg(long, value_name = "PORT", default_value_t = 6390)]
     control_port: u16,
-    /// Speak Redfish over plain HTTP.
+    /// Serve Redfish over plain HTTP.
     #[arg(long)]
     no_tls: bool,
-    /// Write the certificate of the farm's authority here, for `redfish_verify_ca`.
+    /// Write the simulator's CA certificate to this file, for `redfish_verify_ca`.
     #[arg(long, value_name = "FILE", conflicts_with = "no_tls")]
     ca_file: Option<PathBuf>,
     /// User of every BMC.
     #[arg(long, value_name = "NAME", default_value = "admin")]
     username: String,
-    /// Password of that user. It guards nothing.
+    /// Password of that user. It is not a secret.
     #[arg(long, value_name = "TEXT", default_value = "password")]
     password: String,
-    /// Whose firmware to play, by the names of `bmc/vendors`; several take turns.
+    /// Vendor firmware to simulate, by the names in `bmc/vendors`. Several are assigned
+    /// round-robin.
     #[arg(long, value_name = "NAME", value_parser = personality, default_value = "generic", value_delimiter = ',')]
     personality: Vec<&'static Personality>,
     /// Power state that machines start with. Default: off, or as it was recorded.
@@ -61,10 +64,11 @@ pub struct BmcSimArgs {
     /// How long a machine takes to change its power, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 0)]
     power_ms: u64,
-    /// Put one switch in front of all BMCs that forwards so many packets a second and loses the rest.
+    /// Simulate a network switch in front of all BMCs that forwards this many packets per second
+    /// and drops the rest.
     #[arg(long, value_name = "N")]
     switch_packets: Option<u32>,
-    /// Packets that may wait in that switch.
+    /// Queue length of that switch, in packets.
     #[arg(
         long,
         value_name = "N",
@@ -76,7 +80,32 @@ pub struct BmcSimArgs {
     /// URL of the image in its virtual drive.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
-    /// Same seed, same session ids, losses and delays.
+    /// Let machines boot what they are told, and run a simulated deploy agent in each ramdisk. The
+    /// agents listen on this address, which the conductors must reach.
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "program")]
+    agents: Option<IpAddr>,
+    /// The `boot.ipxe` of a conductor, for machines that boot over the network. Can be repeated;
+    /// they take the first one that responds.
+    #[arg(
+        long,
+        value_name = "URL",
+        requires = "agents",
+        conflicts_with = "program"
+    )]
+    boot_script: Vec<String>,
+    /// How long a step of an agent takes, in milliseconds.
+    #[arg(
+        long,
+        value_name = "MS",
+        default_value_t = 1000,
+        requires = "agents",
+        conflicts_with = "program"
+    )]
+    step_ms: u64,
+    /// Entries that each machine keeps in its journal, and in its activity.
+    #[arg(long, value_name = "N", default_value_t = FarmConfig::default().journal_room)]
+    journal: u16,
+    /// Random seed for session IDs, packet loss and delays.
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }
@@ -88,7 +117,7 @@ enum Power {
     On,
     /// All off.
     Off,
-    /// In turns.
+    /// Alternately on and off.
     Alternate,
 }
 
@@ -138,6 +167,12 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
         Ok(0) | Err(_) => (args.ipmi, args.redfish),
         Ok(recorded) => (0, recorded),
     };
+    let agents = args.agents.map(|address| Guests::Agents {
+        scripts: args.boot_script,
+        address,
+        version: AgentVersion::default(),
+        step: Duration::from_millis(args.step_ms),
+    });
     Ok(FarmConfig {
         ipmi,
         redfish,
@@ -165,7 +200,8 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
             queue: args.switch_queue,
         }),
         seed: args.seed,
-        guests: args.program.map(Guests::Program),
+        journal_room: args.journal,
+        guests: agents.or(args.program.map(Guests::Program)),
         ..FarmConfig::default()
     })
 }

@@ -1,6 +1,7 @@
 //! What the IPMI and the Redfish face of one simulated BMC share: the machine, its users, faults, limits, counters.
 
 use super::account::{Account, Guard};
+use super::activity::Activity;
 use super::draw::Draw;
 use super::event_log::EventLog;
 use super::fault::{FaultKind, Faults};
@@ -139,6 +140,8 @@ pub struct Core {
     pub number: u32,
     /// The machine.
     pub machine: Machine,
+    /// What it did besides changing its power.
+    pub activity: Activity,
     /// Who may log in.
     pub accounts: Arc<[Account]>,
     /// The BMC key K_G of IPMI, if this BMC has one.

@@ -19,6 +19,7 @@
 //! `ipmitool`, freeipmi and `sushy` as third parties in the tests.
 
 pub mod account;
+pub mod activity;
 pub mod bmc;
 pub mod command;
 pub mod control;

@@ -4,6 +4,7 @@
 //! It takes events for any server, unless it is told to know only those that were announced. The control endpoint under
 //! `/control` sets faults and shows the ledger. Its own check: no server was ever in two requests at once.
 
+mod bindings;
 mod command;
 mod faults;
 mod ledger;

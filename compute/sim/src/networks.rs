@@ -2,11 +2,11 @@
 //! and `ml2/plugin.py`): an address is once in a network, and stays while the port is bound. Binding fails for a port that names no switch.
 
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// What the service has.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Networks {
     /// Names by id.
     pub(super) networks: BTreeMap<Uuid, String>,
@@ -15,7 +15,7 @@ pub(super) struct Networks {
     made: u128,
 }
 
-type Told = (u16, Value);
+pub(super) type Told = (u16, Value);
 
 fn refused(status: u16, kind: &str, message: &str) -> Told {
     let told = json!({"type": kind, "message": message, "detail": ""});
@@ -32,6 +32,24 @@ impl Networks {
         let id = self.draw();
         self.networks.insert(id, name.to_owned());
         id
+    }
+
+    /// Creates a port as Nova does it for a server; its id.
+    pub(super) fn user_port(&mut self, network: &str) -> String {
+        let (_, made) =
+            self.create(&json!({"network_id": network, "device_owner": "compute:nova"}));
+        made["port"]["id"].as_str().unwrap_or_default().to_owned()
+    }
+
+    /// Each host with the name of each network in which a port is bound to it.
+    pub(super) fn bound(&self) -> BTreeSet<(String, String)> {
+        let of = |port: &Map<String, Value>| {
+            let host = port["binding:host_id"].as_str()?;
+            let network = port["network_id"].as_str()?.parse().ok()?;
+            let name = self.networks.get(&network)?;
+            (!host.is_empty()).then(|| (host.to_owned(), name.clone()))
+        };
+        self.ports.values().filter_map(of).collect()
     }
 
     /// Whether ports stay down although they are bound.

@@ -1,6 +1,7 @@
 //! The simulator's listener: identity under `/identity/v3`, compute under `/compute/v2.1`, networks under `/network/v2.0`, control under
 //! `/control`.
 
+use super::bindings::{Bindings, PortRequest};
 use super::networks::Networks;
 use super::{Faults, Ledger};
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -37,6 +38,7 @@ struct State {
     faults: Faults,
     ledger: Ledger,
     networks: Networks,
+    bindings: Bindings,
     tokens: BTreeMap<u64, Instant>,
     issued: u64,
     draws: u64,
@@ -151,13 +153,7 @@ impl Simulator {
     /// Creates a port as Nova does it for a server, and tells its id.
     #[must_use]
     pub fn user_port(&self, network: &str) -> String {
-        let port = json!({"port": {"network_id": network, "device_owner": "compute:nova"}});
-        let (_, made) = self
-            .shared
-            .state()
-            .networks
-            .answer("POST", "ports", "", &port);
-        made["port"]["id"].as_str().unwrap_or_default().to_owned()
+        self.shared.state().networks.user_port(network)
     }
 
     /// The ports of the network service.
@@ -182,14 +178,14 @@ impl Simulator {
 
 async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, sender)) = listener.accept().await else {
             continue;
         };
         let shared = shared.clone();
         tokio::spawn(async move {
             let service = service_fn(move |request| {
                 let shared = shared.clone();
-                async move { answer(&shared, request).await }
+                async move { answer(&shared, sender.ip(), request).await }
             });
             let connection = hyper::server::conn::http1::Builder::new()
                 .timer(TokioTimer::new())
@@ -217,7 +213,7 @@ fn fault(status: u16, message: &str) -> Reply {
 }
 
 /// An error closes the connection without an answer.
-async fn answer(shared: &Shared, request: Request<Incoming>) -> io::Result<Reply> {
+async fn answer(shared: &Shared, sender: IpAddr, request: Request<Incoming>) -> io::Result<Reply> {
     let path = request.uri().path().to_owned();
     if let Some(path) = path.strip_prefix("/control") {
         return Ok(control(shared, path, request).await);
@@ -229,7 +225,11 @@ async fn answer(shared: &Shared, request: Request<Incoming>) -> io::Result<Reply
         return Ok(identity(shared, path, request).await);
     }
     if let Some(path) = path.strip_prefix("/network/v2.0") {
-        return Ok(networks(shared, path, request).await);
+        return match networks(shared, sender, path, request).await {
+            Some(reply) => Ok(reply),
+            // The sender of a held request waits until it gives up and closes the connection.
+            None => std::future::pending().await,
+        };
     }
     let Some(path) = path.strip_prefix("/compute/v2.1") else {
         return Ok(fault(404, "no such page"));
@@ -328,26 +328,41 @@ async fn identity(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
 
 // --- Networks -----------------------------------------------------------------------------------
 
-async fn networks(shared: &Shared, path: &str, request: Request<Incoming>) -> Reply {
+/// `None` if the request is held.
+async fn networks(
+    shared: &Shared,
+    sender: IpAddr,
+    path: &str,
+    request: Request<Incoming>,
+) -> Option<Reply> {
     if !shared.state().accepts(&request) {
-        return fault(401, "The request you have made requires authentication.");
+        return Some(fault(
+            401,
+            "The request you have made requires authentication.",
+        ));
     }
     let method = request.method().to_string();
     let query = request.uri().query().unwrap_or_default().to_owned();
     let Some(body) = body(request).await else {
-        return fault(413, "too large");
+        return Some(fault(413, "too large"));
     };
-    let asked = serde_json::from_slice(&body).unwrap_or_default();
-    let mut state = shared.state();
+    let request = PortRequest {
+        method,
+        path: path.to_owned(),
+        query,
+        body: serde_json::from_slice(&body).unwrap_or_default(),
+        sender,
+    };
+    let state = &mut *shared.state();
     let wait = state.faults.switches_wait;
     state.networks.hold_switches(wait);
-    let (status, told) = state.networks.answer(&method, path, &query, &asked);
+    let (status, told) = state.bindings.receive(&mut state.networks, request)?;
     let mut reply = reply(status, &told);
     if state.faults.half_answers {
         let whole = Bytes::from(told.to_string());
         *reply.body_mut() = Full::new(whole.slice(..whole.len() / 2));
     }
-    reply
+    Some(reply)
 }
 
 // --- Events -------------------------------------------------------------------------------------
@@ -459,7 +474,11 @@ async fn control(shared: &Shared, path: &str, request: Request<Incoming>) -> Rep
     let Some(body) = body(request).await else {
         return fault(413, "too large");
     };
-    let mut state = shared.state();
+    let state = &mut *shared.state();
+    let field = |key: &str| {
+        let fields: Value = serde_json::from_slice(&body).ok()?;
+        Some(fields[key].as_str()?.to_owned())
+    };
     match (method.as_str(), path) {
         ("GET", "" | "/") => reply(
             200,
@@ -502,9 +521,29 @@ async fn control(shared: &Shared, path: &str, request: Request<Incoming>) -> Rep
             state.tokens.clear();
             reply(200, &json!({}))
         }
+        ("POST", "/networks") => match field("name") {
+            Some(name) => reply(201, &json!({"id": state.networks.add(&name)})),
+            None => fault(400, "`name` is missing"),
+        },
+        ("POST", "/ports") => match field("network_id").map(|id| state.networks.user_port(&id)) {
+            Some(id) if !id.is_empty() => reply(201, &json!({"id": id})),
+            _ => fault(400, "`network_id` is not the id of a network"),
+        },
+        ("GET", "/bindings") => reply(200, &state.bindings.journal()),
+        ("PUT", "/hold") => match serde_json::from_slice(&body) {
+            Ok(hold) => {
+                state.bindings.hold(hold);
+                reply(200, &json!({}))
+            }
+            Err(error) => fault(400, &error.to_string()),
+        },
+        ("GET", "/hold") => reply(200, &state.bindings.held(&state.networks)),
+        ("DELETE", "/hold") => reply(200, &state.bindings.release(&mut state.networks)),
         _ => fault(
             404,
-            "GET /control, /control/events, /control/servers; PUT /control/faults, /control/servers; DELETE /control/tokens",
+            "GET /control, /control/events, /control/servers, /control/bindings, /control/hold; \
+             PUT /control/faults, /control/servers, /control/hold; \
+             POST /control/networks, /control/ports; DELETE /control/tokens, /control/hold",
         ),
     }
 }

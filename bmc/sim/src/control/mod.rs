@@ -122,6 +122,7 @@ fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/machines", get(read::list))
         .route("/v1/machines/{machine}", get(read::show))
         .route("/v1/machines/{machine}/journal", get(read::journal))
+        .route("/v1/machines/{machine}/activity", get(read::activity))
         .route("/v1/machines/{machine}/power", put(change::set_power))
         .route(
             "/v1/machines/{machine}/faults",
@@ -182,6 +183,7 @@ async fn index(State(farm): Farm) -> Outcome {
         "routes": [
             "GET /v1/machines?offset=0&limit=100", "GET /v1/machines/{machine}",
             "GET /v1/machines/{machine}/journal?after=0",
+            "GET /v1/machines/{machine}/activity?after=0",
             "PUT /v1/machines/{machine}/power", "PUT /v1/machines/{machine}/faults",
             "DELETE /v1/machines/{machine}/faults?kind=slow",
             "DELETE /v1/machines/{machine}/sessions", "PUT /v1/machines/{machine}/credentials",

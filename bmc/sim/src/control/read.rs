@@ -42,6 +42,23 @@ pub(super) async fn journal(
     ok(&body)
 }
 
+pub(super) async fn activity(
+    State(farm): Farm,
+    Path(machine): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Outcome {
+    let machine = number(&farm, &machine)?;
+    let after = Query::parse(query.as_deref(), &["after"])?.number("after", 0)?;
+    let body = with(&farm, machine, |bmc, now| {
+        let activity = &bmc.core.activity;
+        json!({
+            "machine": machine, "now_ms": now.0, "written": activity.written(),
+            "entries": activity.after(after).collect::<Vec<_>>(),
+        })
+    })?;
+    ok(&body)
+}
+
 pub(super) async fn edges(State(farm): Farm, RawQuery(query): RawQuery) -> Outcome {
     let query = Query::parse(query.as_deref(), &["offset", "limit"])?;
     let (offset, limit) = query.page()?;

@@ -55,16 +55,17 @@ pub struct DevArgs {
     /// Vendors whose BMCs are simulated, by the names in `bmc/vendors`.
     #[arg(long, value_name = "NAME", value_parser = command::personality, default_value = "generic", value_delimiter = ',')]
     personality: Vec<&'static Personality>,
-    /// Port of the first conductor's API on 127.0.0.1; 0 takes a free one. Default: 6385, or a free one if somebody has that.
+    /// Port of the first conductor's API on 127.0.0.1; 0 selects a free port. Default: 6385, or a
+    /// free port if that is in use.
     #[arg(long, value_name = "PORT")]
     api_port: Option<u16>,
     /// Data directory. Default: a temporary directory that is removed at the end.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Let things happen: deployments, broken BMCs, and a conductor that dies.
+    /// Run a demo scenario with deployments, BMC failures and a conductor crash.
     #[arg(long)]
     demo: bool,
-    /// The `baton` that the conductors run, such as another version. Default: this one.
+    /// The `baton` executable that the conductors run, such as another version. Default: this one.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
     /// Number of conductors.
@@ -192,6 +193,7 @@ impl DevArgs {
                     .conductors()
                     .map(|one| format!("http://127.0.0.1:{}/boot.ipxe", ports.files(one)))
                     .collect(),
+                address: [127, 0, 0, 1].into(),
                 version: self.agent_version,
                 step: Duration::from_millis(self.step_delay.into()),
             }),

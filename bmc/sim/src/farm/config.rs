@@ -60,6 +60,8 @@ pub enum Guests {
     Agents {
         /// Where machines that boot over the network get their first script, as DHCP would tell them: the first that answers.
         scripts: Vec<String>,
+        /// Where the agents listen, each on a free port.
+        address: IpAddr,
         /// How the agent answers.
         version: AgentVersion,
         /// How long a step of the agent takes.
@@ -104,7 +106,7 @@ pub struct FarmConfig {
     pub timing: Timing,
     /// First power state.
     pub initial: Initial,
-    /// Journal entries kept per machine; one takes about 100 bytes.
+    /// Entries kept in the journal and in the activity of each machine; one takes about 100 bytes.
     pub journal_room: u16,
     /// A shared bottleneck.
     pub switch: Option<SwitchLimits>,

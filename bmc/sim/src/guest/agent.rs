@@ -7,9 +7,11 @@ pub use version::AgentVersion;
 
 use super::Guest;
 use super::boot::{Kernel, ask};
+use crate::activity::Event;
 use api::Agent;
 use hyper::Method;
 use serde_json::{Value, json};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -23,6 +25,7 @@ const LOOKUPS_MAX: u32 = 120;
 pub(super) async fn run(
     guest: &Guest,
     kernel: &Kernel,
+    address: IpAddr,
     version: AgentVersion,
     step: Duration,
 ) -> Result<(), String> {
@@ -35,18 +38,21 @@ pub(super) async fn run(
     };
     let token = kernel.get("ipa-agent-token");
     let (node, token) = look_up(guest, api, found, token).await?;
-    let listener = TcpListener::bind(("127.0.0.1", 0)).await;
+    let listener = TcpListener::bind((address, 0)).await;
     let listener = listener.map_err(|error| error.to_string())?;
     let address = listener.local_addr().map_err(|error| error.to_string())?;
     let agent = Arc::new(Agent::new(version, token.clone(), step));
+    let url = format!("http://{address}");
     let heartbeat = json!({
-        "callback_url": format!("http://{address}"), "agent_token": token, "agent_version": version.as_str(),
+        "callback_url": url, "agent_token": token, "agent_version": version.as_str(),
     });
+    guest.record(Event::AgentStarted { token, url });
     let url = format!("{api}/v1/heartbeat/{node}");
     tokio::select! {
         () = agent.serve(listener, guest) => Ok(()),
         () = agent.carry_out(guest) => Ok(()),
         () = call(&agent, &url, &heartbeat) => Ok(()),
+        () = agent.locked_down() => Ok(()),
     }
 }
 

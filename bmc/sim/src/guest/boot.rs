@@ -14,6 +14,9 @@ use std::time::Duration;
 const FILE_BYTES_MAX: usize = 256 << 20;
 /// How long one request may take.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a server has for the first script before the next one is tried. A paused one accepts
+/// connections and never responds.
+const FIRST_TRY: Duration = Duration::from_secs(2);
 
 /// The parameters of a kernel that was started.
 pub(super) struct Kernel(BTreeMap<String, String>);
@@ -98,10 +101,13 @@ pub(super) async fn from_medium(image: &str) -> Result<Kernel, String> {
 /// Boots as iPXE does: the first script leads to the machine's own, which names the files.
 pub(super) async fn from_network(scripts: &[String], macs: &[String]) -> Result<Kernel, String> {
     let mut problem = "no DHCP server names a script".to_owned();
-    for first in scripts {
-        match get(first).await {
-            Ok(_) => return chained(first, macs).await,
-            Err(error) => problem = error,
+    for limit in [FIRST_TRY, PATIENCE] {
+        for first in scripts {
+            match tokio::time::timeout(limit, get(first)).await {
+                Ok(Ok(_)) => return chained(first, macs).await,
+                Ok(Err(error)) => problem = error,
+                Err(_) => problem = format!("{first}: no answer"),
+            }
         }
     }
     Err(problem)

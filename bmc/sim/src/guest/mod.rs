@@ -8,6 +8,7 @@ mod boot;
 
 pub use agent::AgentVersion;
 
+use crate::activity::{Device, Event};
 use crate::bmc::BootSource;
 use crate::farm::Shared;
 use crate::farm::config::Guests;
@@ -57,6 +58,12 @@ pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationT
                 continue;
             }
             let source = bmc.boots_from(now);
+            let device = match source {
+                None => Device::Disk,
+                Some(BootSource::Network) => Device::Network,
+                Some(BootSource::Media(_)) => Device::Medium,
+            };
+            bmc.core.activity.write(now, Event::Boot { device });
             drop(bmc);
             let end = CancellationToken::new();
             *guard = Some(end.clone().drop_guard());
@@ -92,6 +99,14 @@ impl Guest {
             .into()
     }
 
+    /// Adds an event to the activity of the machine.
+    fn record(&self, event: Event) {
+        let now = self.shared.now();
+        if let Some(mut bmc) = self.shared.bmc(self.number) {
+            bmc.core.activity.write(now, event);
+        }
+    }
+
     /// The agent switches its machine off.
     fn power_off(&self) {
         let now = self.shared.now();
@@ -107,12 +122,13 @@ impl Guest {
         source: Option<BootSource>,
         loading: &Semaphore,
     ) -> Result<(), String> {
-        let (scripts, version, step) = match guests {
+        let (scripts, address, version, step) = match guests {
             Guests::Agents {
                 scripts,
+                address,
                 version,
                 step,
-            } => (scripts, *version, *step),
+            } => (scripts, *address, *version, *step),
             Guests::Program(program) => return self.execute(program, source).await,
         };
         let Some(source) = source else {
@@ -125,7 +141,7 @@ impl Guest {
             BootSource::Network => boot::from_network(scripts, &self.macs()).await,
         };
         drop(place);
-        agent::run(self, &kernel?, version, step).await
+        agent::run(self, &kernel?, address, version, step).await
     }
 
     async fn execute(&self, program: &Path, source: Option<BootSource>) -> Result<(), String> {

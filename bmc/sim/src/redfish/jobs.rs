@@ -10,6 +10,7 @@ use super::message::{Answer, Request};
 use super::parts::collection;
 use super::raid::{Change, Raid};
 use super::resource::only_get;
+use crate::activity::Event;
 use crate::core::Core;
 use baton_model::env::Mono;
 use hyper::Method;
@@ -41,6 +42,19 @@ impl Work {
             Some(("bmc", version)) => Self::Bmc(version.to_owned()),
             Some(("nic", version)) => Self::Nic(version.to_owned()),
             _ => Self::Invalid,
+        }
+    }
+
+    /// What the activity of the machine calls it.
+    fn name(&self) -> String {
+        match self {
+            Self::Bios(version) => format!("bios-{version}"),
+            Self::Bmc(version) => format!("bmc-{version}"),
+            Self::Nic(version) => format!("nic-{version}"),
+            Self::Volume(Change::Create(_)) => "POST /Volumes".to_owned(),
+            Self::Volume(Change::Delete(id)) => format!("DELETE /Volumes/{id}"),
+            Self::Volume(Change::ClearForeign) => "POST /Service/ClearForeignConfig".to_owned(),
+            Self::Invalid => "invalid".to_owned(),
         }
     }
 }
@@ -84,12 +98,15 @@ impl Task {
             until: now + self.takes,
             was_on: core.machine.is_on(now),
         };
+        let job = self.work.name();
+        let for_ms = u64::try_from(self.takes.as_millis()).unwrap_or(u64::MAX);
+        core.activity.write(now, Event::JobRunning { job, for_ms });
     }
 
     /// It has all that it needs.
     fn begin(&mut self, core: &mut Core, now: Mono, file: &[u8]) {
         self.takes = firmware::duration(file, "takes_ms=").unwrap_or(TAKES);
-        self.run(core, now);
+        core.machine.settle(now);
         self.starts = core.machine.starts();
         let is_at_once = matches!(
             self.work,
@@ -97,6 +114,8 @@ impl Task {
         );
         if Raid::needs_restart(core) && !is_at_once {
             self.state = State::Scheduled;
+        } else {
+            self.run(core, now);
         }
     }
 
@@ -159,6 +178,8 @@ impl Jobs {
         match (&mut self.task, file) {
             (Some(task), Some(file)) => task.begin(core, now, file),
             (Some(task), None) => {
+                let job = task.work.name();
+                core.activity.write(now, Event::JobNotFetched { job });
                 task.state = State::NotFetched(format!("There is no connection to '{address}'."))
             }
             (None, _) => {}
@@ -173,12 +194,16 @@ impl Jobs {
         work: Work,
         download: Option<&str>,
     ) -> Answer {
-        if self.task.as_ref().is_some_and(|task| {
+        let accepted = !self.task.as_ref().is_some_and(|task| {
             matches!(
                 task.state,
                 State::Fetching | State::Scheduled | State::Running { .. }
             )
-        }) {
+        });
+        let job = work.name();
+        core.activity
+            .write(now, Event::JobReceived { job, accepted });
+        if !accepted {
             return Answer::complain(
                 400,
                 "Base.1.8.GeneralError",
@@ -218,7 +243,14 @@ impl Jobs {
         if let Some(below) = Raid::below(core, rest) {
             return Some(match self.raid.change(core, request, below) {
                 Some(change) => self.start(core, now, request, Work::Volume(change), None),
-                None => self.raid.answer(core, request, below),
+                None => {
+                    if [Method::POST, Method::DELETE].contains(request.method) {
+                        let (job, accepted) = (format!("{} {below}", request.method), false);
+                        core.activity
+                            .write(now, Event::JobReceived { job, accepted });
+                    }
+                    self.raid.answer(core, request, below)
+                }
             });
         }
         let here = || format!("{}{ROOT}{rest}", request.prefix);

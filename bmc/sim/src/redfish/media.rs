@@ -4,6 +4,7 @@ use super::ROOT;
 use super::habits::Drive;
 use super::message::{Answer, Request};
 use super::resource::only_get;
+use crate::activity::Event;
 use crate::core::Core;
 use baton_model::env::Mono;
 use hyper::Method;
@@ -49,7 +50,7 @@ impl Media {
     /// `Managers/{id}/VirtualMedia` and what is below it.
     pub(super) fn answer(
         &mut self,
-        core: &Core,
+        core: &mut Core,
         now: Mono,
         request: &Request<'_>,
         below: [Option<&str>; 3],
@@ -114,7 +115,7 @@ impl Media {
         shown
     }
 
-    fn insert(&mut self, core: &Core, now: Mono, drive: &Drive, body: &[u8]) -> Answer {
+    fn insert(&mut self, core: &mut Core, now: Mono, drive: &Drive, body: &[u8]) -> Answer {
         let body: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
         let Some(image) = body.get("Image").and_then(Value::as_str) else {
             return missing("Image");
@@ -140,7 +141,9 @@ impl Media {
         Answer::empty(if is_late { 202 } else { 204 })
     }
 
-    fn change(&mut self, core: &Core, now: Mono, drive: &Drive, image: Option<&str>) {
+    fn change(&mut self, core: &mut Core, now: Mono, drive: &Drive, image: Option<&str>) {
+        let event = image.map_or(Event::MediumEjected, |_| Event::MediumInserted);
+        core.activity.write(now, event);
         self.last = Some(Box::new(Change {
             drive: drive.id,
             image: image.map(Into::into),

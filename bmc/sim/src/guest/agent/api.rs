@@ -4,6 +4,7 @@ use super::super::Guest;
 use super::super::boot::ask;
 use super::inventory;
 use super::version::AgentVersion;
+use crate::activity::Event;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -24,6 +25,8 @@ const BODY_BYTES_MAX: usize = 16 << 20;
 /// How often it tries to get an image, as the real one does, which pauses for 10 s in between.
 const DOWNLOADS_MAX: u32 = 10;
 const DOWNLOAD_PAUSE: Duration = Duration::from_millis(200);
+/// How long the API still answers after `system.lockdown` (`serve_ipa_api` in `agent.py`).
+const LOCKDOWN_DELAY: Duration = Duration::from_millis(100);
 
 /// An error as it is shown.
 struct Failure {
@@ -57,6 +60,7 @@ pub(super) struct Agent {
     work: Mutex<Option<Value>>,
     begun: Notify,
     pub(super) ended: Notify,
+    lockdown: Notify,
 }
 
 impl Agent {
@@ -69,7 +73,14 @@ impl Agent {
             work: Mutex::default(),
             begun: Notify::new(),
             ended: Notify::new(),
+            lockdown: Notify::new(),
         }
+    }
+
+    /// Returns when the agent has to stop its API and its heartbeats. The machine stays on.
+    pub(super) async fn locked_down(&self) {
+        self.lockdown.notified().await;
+        sleep(LOCKDOWN_DELAY).await;
     }
 
     fn commands(&self) -> MutexGuard<'_, Vec<Command>> {
@@ -148,9 +159,10 @@ impl Agent {
         };
         let flow = name.split('_').nth(1).unwrap_or_default();
         let is_service = flow == "service" && self.version == AgentVersion::V9;
+        let lacks_system = extension == "system" && !self.version.locks_down();
         let state = match name {
             // It has no such extension yet.
-            _ if is_service => {
+            _ if is_service || lacks_system => {
                 let text = format!("Not found: Extension with id {extension} not found.");
                 return (404, fault(&text));
             }
@@ -168,6 +180,11 @@ impl Agent {
                 State::Running
             }
             "get_partition_uuids" => State::Succeeded(json!({ "root uuid": "0x2ea4bdf1" })),
+            "lockdown" => {
+                guest.record(Event::Lockdown);
+                self.lockdown.notify_one();
+                State::Succeeded(Value::Null)
+            }
             "sync" => State::Succeeded(Value::Null),
             "get_hardware_info" => State::Succeeded(inventory(guest)),
             "collect_system_logs" => {
@@ -227,6 +244,8 @@ impl Agent {
                 details: format!("Current versions: {managers}, versions used by ironic: {used}"),
             });
         }
+        let step_name = || step["step"].as_str().unwrap_or_default().to_owned();
+        guest.record(Event::StepStarted { step: step_name() });
         sleep(self.step).await;
         let image = &step["args"]["image_info"];
         let result = match image["urls"][0].as_str() {
@@ -241,6 +260,7 @@ impl Agent {
             },
             None => Value::Null,
         };
+        guest.record(Event::StepFinished { step: step_name() });
         State::Succeeded(json!({
             format!("{flow}_result"): result, format!("{flow}_step"): step,
         }))

@@ -42,6 +42,11 @@ impl AgentVersion {
         self >= V11
     }
 
+    /// Whether it has the extension `system`, with the command `lockdown` (`extensions/system.py`).
+    pub(super) fn locks_down(self) -> bool {
+        self >= V11
+    }
+
     /// The error for an image that another server than expected does not have (since 11.6.0, `standby.py`).
     pub(super) fn missing_image(self) -> &'static str {
         if self >= V13 {

@@ -1,0 +1,130 @@
+//! What a simulated machine did besides changing its power: boots, steps of the agent, virtual
+//! media and jobs of the BMC.
+//!
+//! Tests prove from here that a disk was erased or that a job was sent once, whatever the conductor
+//! has recorded. Power has its own [`Journal`](crate::journal::Journal) on the same clock.
+
+use baton_model::env::Mono;
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+
+/// What a machine has booted from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Device {
+    /// Its own disk.
+    Disk,
+    /// The network, with iPXE.
+    Network,
+    /// An ISO image: a virtual CD, or UEFI HTTP boot.
+    Medium,
+}
+
+/// Something that a machine or its BMC did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "event", rename_all = "kebab-case")]
+pub enum Event {
+    /// The machine began to boot.
+    Boot {
+        /// From where.
+        device: Device,
+    },
+    /// The agent has found its node.
+    AgentStarted {
+        /// What it authenticates its heartbeats with.
+        token: String,
+        /// Where it takes commands.
+        url: String,
+    },
+    /// The agent began a step.
+    StepStarted {
+        /// Its name without the interface, such as `write_image`.
+        step: String,
+    },
+    /// The step succeeded.
+    StepFinished {
+        /// Its name.
+        step: String,
+    },
+    /// The agent has stopped its API for good.
+    Lockdown,
+    /// A virtual medium was inserted.
+    MediumInserted,
+    /// A virtual drive was emptied.
+    MediumEjected,
+    /// A request for a firmware or RAID job arrived.
+    JobReceived {
+        /// The firmware, such as `bios-2.0`, or the request to the RAID controller.
+        job: String,
+        /// Whether the BMC made a task of it.
+        accepted: bool,
+    },
+    /// The BMC could not fetch the file of the job, and installs nothing.
+    JobNotFetched {
+        /// As it was received.
+        job: String,
+    },
+    /// The BMC began to write.
+    JobRunning {
+        /// As it was received.
+        job: String,
+        /// How long it writes, unless the power changes.
+        for_ms: u64,
+    },
+}
+
+/// An event with its time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// Counts the entries of this machine, from 1.
+    pub seq: u64,
+    /// When it happened on the farm's clock.
+    pub at_ms: u64,
+    /// What happened.
+    #[serde(flatten)]
+    pub event: Event,
+}
+
+/// The newest events of one machine. Allocates nothing until there is one.
+#[derive(Clone, Debug)]
+pub struct Activity {
+    ring: VecDeque<Entry>,
+    room: u16,
+    written: u64,
+}
+
+impl Activity {
+    /// Keeps the last `room` entries.
+    #[must_use]
+    pub const fn new(room: u16) -> Self {
+        Self {
+            ring: VecDeque::new(),
+            room,
+            written: 0,
+        }
+    }
+
+    /// Appends an event, and drops the oldest one if there is no room.
+    pub fn write(&mut self, at: Mono, event: Event) {
+        self.written += 1;
+        self.ring.push_back(Entry {
+            seq: self.written,
+            at_ms: at.0,
+            event,
+        });
+        if self.ring.len() > usize::from(self.room) {
+            self.ring.pop_front();
+        }
+    }
+
+    /// The kept entries after sequence number `after`, oldest first.
+    pub fn after(&self, after: u64) -> impl Iterator<Item = &Entry> {
+        self.ring.iter().filter(move |entry| entry.seq > after)
+    }
+
+    /// How many entries were ever written.
+    #[must_use]
+    pub const fn written(&self) -> u64 {
+        self.written
+    }
+}

@@ -1,0 +1,200 @@
+//! Which machine is in which network: the journal of all changes, and a request that is held back.
+//!
+//! A held request stands for one that is delayed on its way, or whose sender was paused right
+//! before it left. Neutron carries it out whenever it arrives.
+
+use super::networks::{Networks, Told};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::{BTreeSet, VecDeque};
+use std::net::IpAddr;
+use tokio::time::Instant;
+
+/// Changes that are kept; a deployment makes three.
+const CHANGES_MAX: usize = 10_000;
+
+/// A request to the network service.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct PortRequest {
+    pub(super) method: String,
+    /// What follows the version.
+    pub(super) path: String,
+    pub(super) query: String,
+    pub(super) body: Value,
+    pub(super) sender: IpAddr,
+}
+
+impl PortRequest {
+    fn send(&self, networks: &mut Networks) -> Told {
+        networks.answer(&self.method, &self.path, &self.query, &self.body)
+    }
+
+    /// What it would change if it arrived now.
+    fn effect(&self, networks: &Networks) -> Option<Effect> {
+        let mut after = networks.clone();
+        self.send(&mut after);
+        let (before, after) = (networks.bound(), after.bound());
+        let effect = |binds, (host, network): &(String, String)| Effect {
+            host: host.clone(),
+            network: network.clone(),
+            binds,
+        };
+        let bound = after.difference(&before).map(|one| effect(true, one));
+        let unbound = before.difference(&after).map(|one| effect(false, one));
+        bound.chain(unbound).next()
+    }
+}
+
+/// A machine enters or leaves a network.
+#[derive(Clone, Debug, Serialize)]
+struct Effect {
+    host: String,
+    network: String,
+    binds: bool,
+}
+
+/// Which request is to be held.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Hold {
+    /// One that puts a machine into a network, or one that takes it out.
+    binds: bool,
+    /// What the name of that network begins with.
+    #[serde(default)]
+    network: String,
+}
+
+/// The networks of a machine after a request has changed them.
+#[derive(Clone, Debug, Serialize)]
+struct Change {
+    at_ms: u128,
+    host: String,
+    networks: Vec<String>,
+    sender: IpAddr,
+    /// The request had been held.
+    late: bool,
+}
+
+/// See the module.
+pub(super) struct Bindings {
+    began: Instant,
+    changes: VecDeque<Change>,
+    hold: Option<Hold>,
+    /// The request, and what it was to do when it came.
+    held: Option<(PortRequest, Effect)>,
+}
+
+impl Default for Bindings {
+    fn default() -> Self {
+        Self {
+            began: Instant::now(),
+            changes: VecDeque::new(),
+            hold: None,
+            held: None,
+        }
+    }
+}
+
+impl Bindings {
+    /// Carries out a request; `None` if it is held.
+    pub(super) fn receive(
+        &mut self,
+        networks: &mut Networks,
+        request: PortRequest,
+    ) -> Option<Told> {
+        if let Some(hold) = self.hold.as_ref().filter(|_| self.held.is_none())
+            && let Some(effect) = request.effect(networks)
+            && effect.binds == hold.binds
+            && effect.network.starts_with(&hold.network)
+        {
+            (self.hold, self.held) = (None, Some((request, effect)));
+            return None;
+        }
+        Some(self.carry_out(networks, &request, false))
+    }
+
+    fn carry_out(&mut self, networks: &mut Networks, request: &PortRequest, late: bool) -> Told {
+        let before = networks.bound();
+        let response = request.send(networks);
+        let after = networks.bound();
+        let changed = before.symmetric_difference(&after);
+        for host in changed.map(|(host, _)| host).collect::<BTreeSet<_>>() {
+            let own = after.iter().filter(|(other, _)| other == host);
+            self.changes.push_back(Change {
+                at_ms: self.began.elapsed().as_millis(),
+                host: host.clone(),
+                networks: own.map(|(_, network)| network.clone()).collect(),
+                sender: request.sender,
+                late,
+            });
+            if self.changes.len() > CHANGES_MAX {
+                self.changes.pop_front();
+            }
+        }
+        response
+    }
+
+    /// Holds the next request of this kind.
+    pub(super) fn hold(&mut self, hold: Hold) {
+        self.hold = Some(hold);
+    }
+
+    /// The held request, what it was to do, and what it would do now.
+    pub(super) fn held(&self, networks: &Networks) -> Value {
+        self.held.as_ref().map_or(Value::Null, |(request, meant)| {
+            json!({"request": request, "meant": meant, "effect": request.effect(networks)})
+        })
+    }
+
+    /// Holds nothing any more, and carries out what was held; that, as [`Self::held`] shows it.
+    pub(super) fn release(&mut self, networks: &mut Networks) -> Value {
+        let shown = self.held(networks);
+        self.hold = None;
+        if let Some((request, _)) = self.held.take() {
+            self.carry_out(networks, &request, true);
+        }
+        shown
+    }
+
+    /// All changes that are kept, oldest first.
+    pub(super) fn journal(&self) -> Value {
+        json!({"now_ms": self.began.elapsed().as_millis(), "changes": self.changes})
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn bind(port: &str, host: &str) -> PortRequest {
+        PortRequest {
+            method: "PUT".to_owned(),
+            path: format!("/ports/{port}"),
+            query: String::new(),
+            body: json!({"port": {"binding:host_id": host}}),
+            sender: [127, 0, 0, 1].into(),
+        }
+    }
+
+    #[test]
+    fn a_held_request_takes_effect_when_it_is_released() {
+        let (mut networks, mut bindings) = (Networks::default(), Bindings::default());
+        let [red, blue] = ["red", "blue"].map(|name| {
+            let network = networks.add(name);
+            networks.user_port(&network.to_string())
+        });
+        bindings.hold(Hold {
+            binds: true,
+            network: "red".to_owned(),
+        });
+        assert!(bindings.receive(&mut networks, bind(&blue, "m")).is_some());
+        assert!(bindings.receive(&mut networks, bind(&red, "m")).is_none());
+        assert_eq!(networks.bound().len(), 1);
+        assert_eq!(bindings.release(&mut networks)["effect"]["network"], "red");
+        let changes = bindings.journal()["changes"].take();
+        assert_eq!(changes[0]["networks"], json!(["blue"]));
+        assert_eq!(changes[1]["networks"], json!(["blue", "red"]));
+        assert_eq!(changes[1]["late"], true);
+        assert_eq!(bindings.held(&networks), Value::Null);
+    }
+}
