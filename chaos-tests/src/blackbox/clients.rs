@@ -28,6 +28,10 @@ impl Work {
         self.stop.store(true, Ordering::Relaxed);
     }
 
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
     fn number(&self) -> u64 {
         INITIAL + 1 + self.written.fetch_add(1, Ordering::Relaxed)
     }
@@ -37,7 +41,7 @@ impl Work {
 pub(super) async fn run(world: &World, work: &Work, client: u64, mut rng: Rng, shared: &[String]) {
     let mut own: Vec<String> = Vec::new();
     let mut created = 0;
-    while !work.stop.load(Ordering::Relaxed) {
+    while !work.is_stopped() {
         pause(rng.between(20, 300)).await;
         let member = usize::try_from(rng.between(1, world.members.len() as u64)).unwrap_or(1);
         let number = work.number();

@@ -1,6 +1,7 @@
 //! The configuration files of a round's conductors.
 
-use super::network::{HUB, address};
+use super::Plan;
+use super::network::{FILES_PORT, HUB, address};
 use super::services::COMPUTE_PORT;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -8,20 +9,68 @@ use std::path::Path;
 /// Seconds between two power syncs of a machine: short, so that power sync works all the while.
 pub(super) const SYNC_S: u64 = 5;
 
-/// What member `number` of `members` reads.
-pub(super) fn text(number: usize, members: usize, data: &Path, certificates: &Path) -> String {
+/// Seconds that an agent may be silent, half of it for each of two boots. A machine whose conductor
+/// dies while it boots waits for that; a boot takes a second.
+const CALLBACK_S: u64 = 40;
+
+/// What flows need: options in `[DEFAULT]`, options in `[conductor]`, and further sections.
+fn for_flows(number: usize, plan: &Plan) -> [String; 3] {
+    if plan.flow_machines == 0 {
+        return Default::default();
+    }
+    let files = plan.files();
+    let files = files.display();
+    let interfaces = "enabled_firmware_interfaces = [\"no-firmware\", \"redfish\"]\n\
+         enabled_inspect_interfaces = [\"no-inspect\", \"redfish\", \"agent\"]\n\
+         enabled_rescue_interfaces = [\"no-rescue\", \"agent\"]\n\
+         enabled_network_interfaces = [\"noop\", \"neutron\"]\ndefault_network_interface = \"noop\"\n";
+    let timeouts = [
+        "deploy_callback",
+        "clean_callback",
+        "rescue_callback",
+        "service_callback",
+        "inspect_wait",
+    ];
+    let timeouts = timeouts
+        .map(|name| format!("{name}_timeout = {CALLBACK_S}\n"))
+        .concat();
+    let conductor = format!(
+        "{timeouts}file_url_allowed_paths = [\"{files}\"]\nbootloader = \"{files}/bootloader\"\n\
+         deploy_kernel = \"file://{files}/kernel\"\ndeploy_ramdisk = \"file://{files}/ramdisk\"\n"
+    );
+    let own = plan.dir.join(format!("c{number}"));
+    let own = own.display();
+    // With the usual 5 s between two IPMI commands, one deployment would take most of a round. The
+    // image store leaves 2 GiB free, which the small disk of a member does not have.
+    let sections = format!(
+        "[deploy]\nlisten = \"{}:{FILES_PORT}\"\nfast_track = {}\n\
+         [agent]\nrequire_tls = false\ndeploy_logs_local_path = \"{own}/agent-logs\"\n\
+         [pxe]\ninstance_master_path = \"{own}/images\"\n\
+         [ipmi]\nmin_command_interval = 0\n\
+         [neutron]\nprovisioning_network = \"provisioning\"\ncleaning_network = \"cleaning\"\n\
+         allow_disabling_power_off = true\n",
+        address(number),
+        plan.fast_track,
+    );
+    [interfaces.to_owned(), conductor, sections]
+}
+
+/// What member `number` reads.
+pub(super) fn text(number: usize, plan: &Plan, data: &Path, certificates: &Path) -> String {
     let (mut peers, mut join) = (String::new(), String::new());
-    for peer in 1..=members {
+    for peer in 1..=plan.members {
         let at = address(peer);
         // Writing to a string cannot fail.
         let _infallible = write!(peers, "\"{peer}@{at}:6387\", ");
         let _infallible = write!(join, "\"{at}:6387\", ");
     }
+    let [interfaces, conductor, sections] = for_flows(number, plan);
     let tls = certificates.display();
     format!(
         "[DEFAULT]\nhost = \"c{number}\"\n\
-         enabled_hardware_types = [\"ipmi\", \"redfish\", \"fake-hardware\"]\n\
+         enabled_hardware_types = [\"ipmi\", \"redfish\", \"fake-hardware\"]\n{interfaces}\
          [conductor]\nsync_power_state_interval = {SYNC_S}\nautomated_clean = false\nrack = \"rack-{number}\"\n\
+         {conductor}{sections}\
          [cluster]\nconductor_id = {number}\ndata_dir = \"{data}\"\nlisten = \"{listen}:6387\"\n\
          peers = [{peers}]\njoin = [{join}]\nsnapshot_logs = 200\nsnapshot_logs_kept = 50\n\
          ca_file = \"{tls}/ca.pem\"\ncert_file = \"{tls}/c{number}.pem\"\nkey_file = \"{tls}/c{number}.key\"\n\

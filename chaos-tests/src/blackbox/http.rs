@@ -56,7 +56,7 @@ async fn exchange(
     // HTTP/1.0 has neither chunks nor connections that stay.
     let request = format!(
         "{method} {path} HTTP/1.0\r\nhost: 127.0.0.1:{port}\r\nauthorization: Bearer {TOKEN}\r\n\
-         content-type: application/json\r\nx-openstack-ironic-api-version: 1.90\r\ncontent-length: {}\r\n\r\n{body}",
+         content-type: application/json\r\nx-openstack-ironic-api-version: 1.95\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     );
     let written = stream.write_all(request.as_bytes()).await;

@@ -304,6 +304,12 @@ impl Member {
             .map(|it| it.1)
     }
 
+    /// Sends a heartbeat where agents send theirs.
+    pub(super) async fn heartbeat(&self, node: &str, body: &Value) -> Answer {
+        let at = SocketAddr::new(network::address(self.number), network::FILES_PORT);
+        http::ask(at, "POST", &format!("/v1/heartbeat/{node}"), body, PATIENCE).await
+    }
+
     /// Reads from the admin endpoint.
     pub(super) async fn admin(&self, path: &str) -> Option<Value> {
         let answer = http::ask(self.at(1), "GET", path, &Value::Null, PATIENCE).await;

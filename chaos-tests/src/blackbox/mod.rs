@@ -9,6 +9,7 @@ mod checks;
 mod clients;
 mod config;
 mod enclosure;
+mod flows;
 mod history;
 mod http;
 mod member;
@@ -47,6 +48,16 @@ pub(super) struct Plan {
     pub(super) programs: Programs,
     pub(super) plant: Option<String>,
     pub(super) only: Vec<String>,
+    /// Machines for provisioning flows.
+    pub(super) flow_machines: usize,
+    pub(super) fast_track: bool,
+}
+
+impl Plan {
+    /// The directory with the files for flows.
+    pub(super) fn files(&self) -> PathBuf {
+        self.dir.join("files")
+    }
 }
 
 /// The programs of a run.
@@ -77,6 +88,12 @@ pub struct Arguments {
     /// Only these faults; several with commas.
     #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(nemesis::names()))]
     only: Vec<String>,
+    /// Machines that run provisioning flows, beside the six that are only switched; 0 for none.
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(0..=40))]
+    flow_machines: u8,
+    /// The option `fast_track` of the conductors; by default as the seed says.
+    #[arg(long, value_name = "BOOL")]
+    fast_track: Option<bool>,
     /// The `baton` to try; by default it is built.
     #[arg(long, value_name = "FILE")]
     baton: Option<PathBuf>,
@@ -133,6 +150,7 @@ async fn rounds(arguments: &Arguments, out: PathBuf) -> anyhow::Result<ExitCode>
         } else {
             5
         };
+        let fast_track = Rng::seeded(seed).child("fast track").chance(50);
         let plan = Plan {
             seed,
             members: arguments.members.map_or(drawn, usize::from),
@@ -141,6 +159,8 @@ async fn rounds(arguments: &Arguments, out: PathBuf) -> anyhow::Result<ExitCode>
             programs: build::built(&out),
             plant: arguments.plant.clone(),
             only: arguments.only.clone(),
+            flow_machines: arguments.flow_machines.into(),
+            fast_track: arguments.fast_track.unwrap_or(fast_track),
         };
         drop(std::fs::remove_dir_all(&plan.dir));
         say(&format!("seed {seed}, {} members … ", plan.members))?;

@@ -11,6 +11,8 @@ use std::net::{IpAddr, Ipv4Addr};
 pub(super) const HUB: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 213, 0, 254));
 /// The first port of a conductor; the API. The admin endpoint and the peers' listener have the two behind it.
 pub(super) const API_PORT: u16 = 6385;
+/// Where a conductor serves boot files and takes the calls of agents.
+pub(super) const FILES_PORT: u16 = API_PORT + 3;
 /// Ports of the BMCs: a hundred for IPMI from here on, and a hundred for Redfish behind them.
 pub(super) const BMC_PORT: u16 = 7000;
 

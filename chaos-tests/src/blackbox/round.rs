@@ -2,6 +2,7 @@
 
 use super::checks::{self, Violation};
 use super::clients::{self, CLIENTS, Work};
+use super::flows::{self, Fleet, is_flow_node};
 use super::history::{Ask, INITIAL, Ms, Told};
 use super::member::{Handicap, Member};
 use super::nemesis;
@@ -53,6 +54,7 @@ pub(super) async fn play(plan: Plan) -> anyhow::Result<Round> {
     last.nodes = read_all(&world).await;
     last.compute = compute_control("").await?;
     last.compute["servers"] = compute_control("/servers").await?["servers"].take();
+    last.networks = flows::network_changes().await?;
     watchers.shutdown().await;
     watch::Seen::of(&world).read(&world).await?;
     let violations = checks::judge(&world, &last);
@@ -96,6 +98,12 @@ async fn trouble(
         let (names, rng) = (names.to_vec(), rng.child(&format!("client {client}")));
         clients.spawn(async move { clients::run(&world, &work, client, rng, &names).await });
     }
+    let mut operators = JoinSet::new();
+    for node in world.fleet.nodes.clone() {
+        let (world, work) = (Arc::clone(world), Arc::clone(&work));
+        let rng = rng.child(&format!("operator {}", node.name));
+        operators.spawn(async move { flows::run(&world, &work, &node, rng).await });
+    }
     nemesis::run(world, plan, rng.child("nemesis")).await;
     let peace_ms = world.now();
     nemesis::end(world).await?;
@@ -104,6 +112,10 @@ async fn trouble(
     work.stop();
     while clients.join_next().await.is_some() {}
     let last = heal(world, peace_ms, world.now()).await;
+    // The operators finish their last flows meanwhile, with limits of their own.
+    while let Some(ended) = operators.join_next().await {
+        ended??;
+    }
     Ok((peace_ms, last))
 }
 
@@ -123,20 +135,21 @@ async fn found(plan: &Plan) -> anyhow::Result<World> {
     ))
     .await?;
     let services = Services::start(&programs.baton, &plan.dir).await?;
+    let fleet = Fleet::start(plan).await?;
     let mut members = Vec::new();
     for number in 1..=plan.members {
         let dir = plan.dir.join(format!("c{number}"));
         let (baton, faults) = (programs.baton.clone(), programs.faults.clone());
         let member = Member::new(number, dir, baton, faults, plan.plant.clone()).await?;
-        let text = config::text(number, plan.members, &member.data(), &certificates);
+        let text = config::text(number, plan, &member.data(), &certificates);
         std::fs::write(member.config(), text)?;
         member.start(&Handicap::default())?;
         members.push(member);
     }
-    Ok(World::new(members, services))
+    Ok(World::new(members, services, fleet))
 }
 
-/// Makes every machine a node that is available; their names.
+/// Makes every machine a node; the names of those that are only switched, which are available.
 async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
     while !world.all_up().await {
         if world.now() > START_LIMIT_MS {
@@ -159,6 +172,9 @@ async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
     let chassis = chassis.context("a node that was enrolled is not there")?;
     let uuid = chassis["uuid"].as_str().unwrap_or_default();
     set(world.member(1), &card, "parent_node", uuid).await?;
+    for node in &world.fleet.nodes {
+        node.enroll(world).await?;
+    }
     Ok(names)
 }
 
@@ -259,6 +275,9 @@ async fn ailments(world: &World, quiet_ms: Ms) -> Vec<String> {
             if node["conductor"].is_null() {
                 ailing.push(format!("{host}: node {name} has no owner"));
             }
+            if is_flow_node(name) {
+                continue;
+            }
             if !node["reservation"].is_null() {
                 let holder = &node["reservation"];
                 ailing.push(format!("{host}: node {name} is locked by {holder}"));
@@ -315,14 +334,16 @@ async fn read_all(world: &World) -> BTreeMap<usize, BTreeMap<String, Value>> {
         let mut nodes = BTreeMap::new();
         for node in list["nodes"].as_array().into_iter().flatten() {
             let name = node["name"].as_str().unwrap_or_default().to_owned();
-            world.records().calls.push(super::history::Call {
-                node: name.clone(),
-                member: member.number,
-                start,
-                end,
-                ask: Ask::Read,
-                told: Told::Saw(clients::values(node)),
-            });
+            if !is_flow_node(&name) {
+                world.records().calls.push(super::history::Call {
+                    node: name.clone(),
+                    member: member.number,
+                    start,
+                    end,
+                    ask: Ask::Read,
+                    told: Told::Saw(clients::values(node)),
+                });
+            }
             let fields = [
                 "uuid",
                 "extra",

@@ -50,52 +50,67 @@ pub(super) struct Machine {
     pub(super) driver_info: Value,
 }
 
-fn spawn(baton: &Path, log: &Path, arguments: &[String]) -> anyhow::Result<Child> {
-    let log = std::fs::File::create(log)?;
-    Command::new(baton)
-        .args(arguments)
+/// Starts a simulator with this command line, and waits until `ask` gets a response; that too.
+async fn spawn<F: Future<Output = anyhow::Result<Value>>>(
+    baton: &Path,
+    log: &Path,
+    line: &str,
+    ask: impl Fn() -> F,
+) -> anyhow::Result<(Child, Value)> {
+    let file = std::fs::File::create(log)?;
+    let child = Command::new(baton)
+        .args(line.split_whitespace())
         .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
+        .stdout(file.try_clone()?)
+        .stderr(file)
         .kill_on_drop(true)
         .spawn()
-        .with_context(|| format!("could not start {arguments:?}"))
+        .with_context(|| format!("could not start {line}"))?;
+    for _ in 0..100 {
+        if let Ok(response) = ask().await {
+            return Ok((child, response));
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    bail!("a simulator did not start: see {}", log.display());
+}
+
+/// Starts a simulator of BMCs with its control endpoint on `port`; it and its machines.
+pub(super) async fn start_bmcs(
+    baton: &Path,
+    log: &Path,
+    port: u16,
+    options: &str,
+) -> anyhow::Result<(Child, Vec<Machine>)> {
+    let line = format!(
+        "bmc-sim --address 127.0.0.1 --control-port {port} --no-tls --power-ms {POWER_MS} {options}"
+    );
+    let empty = Value::Null;
+    let list = || control_at(port, "GET", "/v1/machines?limit=1000", &empty);
+    let (child, list) = spawn(baton, log, &line, list).await?;
+    let list = list["machines"].as_array().context("no list of machines")?;
+    Ok((child, list.iter().enumerate().map(machine).collect()))
 }
 
 impl Services {
     /// Half of the machines speak IPMI, half Redfish.
     pub(super) async fn start(baton: &Path, dir: &Path) -> anyhow::Result<Self> {
         let ipmi = MACHINES / 2;
-        let redfish_port = BMC_PORT + 100;
-        let line = format!(
-            "bmc-sim --ipmi {ipmi} --redfish {} --address 127.0.0.1 --ipmi-port {BMC_PORT} \
-             --redfish-port {redfish_port} --control-port {CONTROL_PORT} --no-tls --power-ms {POWER_MS}",
-            MACHINES - ipmi
+        let options = format!(
+            "--ipmi {ipmi} --redfish {} --ipmi-port {BMC_PORT} --redfish-port {}",
+            MACHINES - ipmi,
+            BMC_PORT + 100
         );
-        let words = |line: &str| {
-            line.split_whitespace()
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
-        };
-        let bmcs = spawn(baton, &dir.join("bmc-sim.log"), &words(&line))?;
+        let log = dir.join("bmc-sim.log");
+        let (bmcs, machines) = start_bmcs(baton, &log, CONTROL_PORT, &options).await?;
         let line = format!("compute-sim --listen {HUB}:{COMPUTE_PORT}");
-        let compute = spawn(baton, &dir.join("compute-sim.log"), &words(&line))?;
-        for _ in 0..100 {
-            let list = control("GET", "/v1/machines?limit=1000", &Value::Null).await;
-            if let (Ok(list), Ok(_)) = (list, compute_control("").await) {
-                let list = list["machines"].as_array().context("no list of machines")?;
-                return Ok(Self {
-                    _bmcs: bmcs,
-                    _compute: compute,
-                    machines: list.iter().enumerate().map(machine).collect(),
-                });
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        bail!(
-            "the simulators did not start: see their logs in {}",
-            dir.display()
-        );
+        let log = dir.join("compute-sim.log");
+        let (compute, _) = spawn(baton, &log, &line, || compute_control("")).await?;
+        Ok(Self {
+            _bmcs: bmcs,
+            _compute: compute,
+            machines,
+        })
     }
 }
 
@@ -134,21 +149,34 @@ async fn must(port: SocketAddr, method: &str, path: &str, body: &Value) -> anyho
     }
 }
 
-/// Asks the BMCs' simulator.
+/// Asks the simulator of the machines that are only switched.
 pub(super) async fn control(method: &str, path: &str, body: &Value) -> anyhow::Result<Value> {
-    must(
-        (Ipv4Addr::LOCALHOST, CONTROL_PORT).into(),
-        method,
-        path,
-        body,
-    )
-    .await
+    control_at(CONTROL_PORT, method, path, body).await
 }
 
-/// Reads from the compute service's simulator, below `/control`.
+/// Asks the simulator of BMCs that has its control endpoint on `port`.
+pub(super) async fn control_at(
+    port: u16,
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> anyhow::Result<Value> {
+    must((Ipv4Addr::LOCALHOST, port).into(), method, path, body).await
+}
+
+/// Reads from the simulator of Nova and Neutron, below `/control`.
 pub(super) async fn compute_control(path: &str) -> anyhow::Result<Value> {
+    change_compute("GET", path, &Value::Null).await
+}
+
+/// Sends any request there.
+pub(super) async fn change_compute(
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> anyhow::Result<Value> {
     let at = SocketAddr::new(HUB, COMPUTE_PORT);
-    must(at, "GET", &format!("/control{path}"), &Value::Null).await
+    must(at, method, &format!("/control{path}"), body).await
 }
 
 /// One line of a machine's journal.

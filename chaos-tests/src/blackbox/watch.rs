@@ -164,7 +164,8 @@ impl Seen {
     }
 }
 
-fn entry(machine: usize, number: u64, at: Ms, shown: &Value) -> Entry {
+/// A line of a journal, which happened at `at`.
+pub(super) fn entry(machine: usize, number: u64, at: Ms, shown: &Value) -> Entry {
     let text = |name: &str| shown[name].as_str().map(str::to_owned);
     let plain = |value: &Value| {
         value

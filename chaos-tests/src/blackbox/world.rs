@@ -1,5 +1,6 @@
 //! What a round's parts have in common: members, clock, and the records of what happened.
 
+use super::flows::{Fleet, Flow, NetworkChange};
 use super::history::{Call, Ms};
 use super::member::Member;
 use super::services::{Entry, Services};
@@ -15,6 +16,7 @@ pub(super) struct World {
     began: Instant,
     pub(super) members: Vec<Member>,
     pub(super) services: Services,
+    pub(super) fleet: Fleet,
     records: Mutex<Records>,
 }
 
@@ -25,6 +27,8 @@ pub(super) struct Final {
     pub(super) nodes: BTreeMap<usize, BTreeMap<String, Value>>,
     /// What the compute service knows: its counts, and its servers by instance.
     pub(super) compute: Value,
+    /// Each change of the networks of a machine.
+    pub(super) networks: Vec<NetworkChange>,
     /// What was not well within the limit.
     pub(super) unhealed: Vec<String>,
     /// How long it took.
@@ -41,6 +45,9 @@ pub(super) struct Records {
     pub(super) views: Vec<View>,
     pub(super) journal: Vec<Entry>,
     pub(super) told: Vec<PowerEvent>,
+    pub(super) flows: Vec<Flow>,
+    /// Flows that were refused as bad requests.
+    pub(super) refusals: Vec<(Ms, String)>,
 }
 
 /// Something to show in the timeline.
@@ -114,11 +121,12 @@ impl World {
         true
     }
 
-    pub(super) fn new(members: Vec<Member>, services: Services) -> Self {
+    pub(super) fn new(members: Vec<Member>, services: Services, fleet: Fleet) -> Self {
         Self {
             began: Instant::now(),
             members,
             services,
+            fleet,
             records: Mutex::default(),
         }
     }

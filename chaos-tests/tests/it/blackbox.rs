@@ -1,23 +1,29 @@
-//! The black box as every test run sees it: one seed that stays the same. At night also another one, and a fresh one.
+//! The black box as every test run sees it: one round that only switches machines, and a short one
+//! with provisioning flows, both with fixed seeds. At night also longer ones, and a fresh seed.
 //!
 //! It tries the `baton` that lies beside the harness. A test run of the workspace has just built it; who tests this package
 //! alone builds it first. To build it here would take longer than the test.
 
 use baton_chaos_tests::blackbox::SKIPPED;
+use serde_json::Value;
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::process::Command;
 
-/// One round with so much trouble takes about a minute.
-const TROUBLE_S: &str = "30";
+/// A round without flows, which takes about a minute.
+const POWER: &[&str] = &["--trouble-s", "30", "--flow-machines", "0"];
+/// A round in which each flow runs several times, which takes two to four minutes.
+const LONG: &[&str] = &["--trouble-s", "120"];
 
-fn play(seed: u64) {
-    let out = format!("{}/blackbox-{seed}", env!("CARGO_TARGET_TMPDIR"));
+/// Plays a round, which must break nothing. Its summary, unless this machine does not allow it.
+fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
+    let out = format!("{}/blackbox-{name}", env!("CARGO_TARGET_TMPDIR"));
     let harness = Path::new(env!("CARGO_BIN_EXE_baton-chaos"));
     let baton = harness.with_file_name("baton");
     assert!(baton.exists(), "run `cargo build` first");
     let output = Command::new(harness)
-        .args(["blackbox", "--minutes", "0", "--trouble-s", TROUBLE_S])
+        .args(["blackbox", "--minutes", "0"])
+        .args(options.concat())
         .args(["--seed", &seed.to_string(), "--out", &out])
         .arg("--baton")
         .arg(baton)
@@ -32,19 +38,68 @@ fn play(seed: u64) {
         output.status.success() || is_skipped && may_skip,
         "seed {seed}: {said}"
     );
+    (!is_skipped).then(|| {
+        let summary = std::fs::read(format!("{out}/summary.json")).expect("a summary");
+        let mut summary: Value = serde_json::from_slice(&summary).expect("JSON");
+        summary["rounds"][0].take()
+    })
 }
 
 #[test]
 fn real_processes_three() {
-    play(1);
+    play("three", 1, &[POWER]);
 }
 
 #[test]
 fn real_processes_five() {
-    play(4);
+    play("five", 4, &[POWER]);
+}
+
+#[test]
+fn real_processes_short_flows() {
+    let only = ["--only", "kill,pause,late network request"];
+    let options = [
+        "--trouble-s",
+        "30",
+        "--members",
+        "3",
+        "--fast-track",
+        "false",
+    ];
+    if let Some(round) = play("short-flows", 7, &[&only, &options]) {
+        assert_ne!(
+            round["by_fault"]["late network request"]
+                .as_u64()
+                .unwrap_or(0),
+            0,
+            "{round}"
+        );
+    }
+}
+
+#[test]
+fn real_processes_long_flows() {
+    play("long-flows", 2, &[LONG, &["--fast-track", "false"]]);
+}
+
+#[test]
+fn real_processes_long_flows_with_fast_track() {
+    play("fast-track", 3, &[LONG, &["--fast-track", "true"]]);
+}
+
+#[test]
+fn real_processes_long_flows_with_late_network_requests() {
+    let options = ["--only", "late network request", "--members", "3"];
+    if let Some(round) = play("late-requests", 5, &[LONG, &options]) {
+        assert!(
+            round["repair_ms"][0].is_u64(),
+            "no request did harm: {round}"
+        );
+    }
 }
 
 #[test]
 fn real_processes_fresh_seed() {
-    play(RandomState::new().hash_one(0) % 1_000_000);
+    let seed = RandomState::new().hash_one(0) % 1_000_000;
+    play("fresh-seed", seed, &[&["--trouble-s", "60"]]);
 }

@@ -2,14 +2,24 @@
 //! node, the moment and the members.
 
 mod acknowledged;
+mod active;
 mod asked_for;
+mod at_rest;
+mod cleaned;
 mod ended;
+mod jobs;
 mod linearizable;
+mod networks;
 mod one_owner;
+mod ran;
+mod stays_on;
 mod taken_over;
+#[cfg(test)]
+mod tests;
 mod told;
 mod zones;
 
+use super::flows::Flow;
 use super::world::{Final, Records, World};
 use serde::Serialize;
 
@@ -38,7 +48,40 @@ pub(super) const CHECKS: &[(&str, Check)] = &[
     ("told", told::check),
     ("taken_over", |_, records, _| taken_over::check(records)),
     ("healed", |_, _, last| last.unhealed.clone()),
+    ("ran", |world, records, _| ran::check(world, records)),
+    ("cleaned", |_, records, _| {
+        each_flow(records, cleaned::check)
+    }),
+    ("active", |_, records, _| each_flow(records, active::check)),
+    ("jobs", |_, records, _| each_flow(records, jobs::check)),
+    ("stays_on", |_, records, _| {
+        each_flow(records, stays_on::check)
+    }),
+    ("one_tenant", |_, _, last| {
+        networks::two_tenants(&last.networks)
+    }),
+    ("no_port_left", |_, records, _| {
+        each_flow(records, networks::left_behind)
+    }),
+    ("at_rest", |_, records, _| {
+        each_flow(records, |flow| at_rest::check(records, flow))
+    }),
 ];
+
+fn each_flow(records: &Records, check: impl Fn(&Flow) -> Option<String>) -> Vec<String> {
+    let wrong = |flow| check(flow).map(|problem| format!("{flow}: {problem}"));
+    records.flows.iter().filter_map(wrong).collect()
+}
+
+/// Whether the node is `active`, and its machine is not as that promises.
+pub(super) fn is_not_active(flow: &Flow) -> bool {
+    active::check(flow).is_some()
+}
+
+/// Whether machine or networks do not fit the state in which a flow has ended.
+pub(super) fn is_unsettled(flow: &Flow) -> bool {
+    is_not_active(flow) || networks::left_behind(flow).is_some()
+}
 
 /// Everything that is wrong with a round.
 pub(super) fn judge(world: &World, last: &Final) -> Vec<Violation> {

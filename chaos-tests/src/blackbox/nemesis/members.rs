@@ -1,9 +1,14 @@
 //! What operators do: drains, members that leave and join, upgrades and rollbacks.
 
 use super::{Made, Scene};
+use crate::blackbox::history::Ms;
 use crate::blackbox::member::{Handicap, Member};
+use crate::blackbox::world::pause;
 use serde_json::json;
 use std::path::Path;
+
+/// How long a member may take to leave: a flow whose agent does not call takes 40 s.
+const LEAVE_LIMIT_MS: Ms = 60_000;
 
 impl Scene<'_> {
     /// Any other member than the victim.
@@ -41,11 +46,18 @@ impl Scene<'_> {
             return Ok(Made::No("not every member is up".to_owned()));
         }
         let victim = self.world.member(self.victim);
+        let process = victim.id()?;
         let left = victim.operate("/admin/v1/cluster/leave", &json!({})).await;
         if !matches!(left, Ok((200..=299, _))) {
             return Ok(Made::No(format!("{left:?}")));
         }
         victim.spoil();
+        // It finishes its running flows first, and looks like a member until then.
+        let deadline = self.world.now() + LEAVE_LIMIT_MS;
+        while victim.id().is_ok_and(|id| id == process) {
+            anyhow::ensure!(self.world.now() < deadline, "{} did not leave", victim.host);
+            pause(100).await;
+        }
         self.hold(1000, 3000).await;
         victim.start(&Handicap::default())?;
         let back = self.settled(25_000).await;

@@ -5,6 +5,7 @@
 mod disks;
 mod links;
 mod members;
+mod neutron;
 mod processes;
 
 use super::history::Ms;
@@ -22,6 +23,7 @@ enum Fault {
     StopAll,
     Pause,
     LateCommand,
+    LateNetworkRequest,
     Isolate,
     OneWay,
     Bridge,
@@ -70,6 +72,7 @@ const FAULTS: &[(u64, Fault, &str)] = &[
     (3, Fault::Leave, "leave"),
     (3, Fault::Upgrade, "upgrade"),
     (8, Fault::Plug, "plug"),
+    (6, Fault::LateNetworkRequest, "late network request"),
 ];
 
 /// The names of all faults.
@@ -100,7 +103,11 @@ enum Made {
 pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
     let end = world.now() + plan.trouble_ms;
     let wanted = |name: &str| plan.only.is_empty() || plan.only.iter().any(|only| only == name);
-    let table: Vec<_> = FAULTS.iter().filter(|(_, _, name)| wanted(name)).collect();
+    let is_possible = |fault: Fault| fault != Fault::LateNetworkRequest || plan.flow_machines > 0;
+    let table = FAULTS
+        .iter()
+        .filter(|(_, fault, name)| wanted(name) && is_possible(*fault));
+    let table: Vec<_> = table.collect();
     let total = table.iter().map(|(weight, ..)| weight).sum();
     for number in 0_u64.. {
         let mut rng = rng.child(&format!("injection {number}"));
@@ -142,7 +149,7 @@ pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
             members: if fault.hits_all() {
                 (1..=world.members.len()).collect()
             } else {
-                vec![victim]
+                vec![scene.victim]
             },
             detail,
             outcome,
@@ -170,6 +177,7 @@ impl Scene<'_> {
             Fault::StopAll => self.restart_all().await,
             Fault::Pause => self.pause().await,
             Fault::LateCommand => self.late_command().await,
+            Fault::LateNetworkRequest => self.late_network_request().await,
             Fault::Isolate => self.isolate().await,
             Fault::OneWay => self.one_way().await,
             Fault::Bridge => self.bridge().await,

@@ -1,7 +1,9 @@
 //! What a run leaves: some words on standard output, `report.html` for people and `summary.json` for programs.
 
+mod flow_log;
 mod timeline;
 
+use super::flows::Interruption;
 use super::history::{Ms, Seconds, Told};
 use super::round::Round;
 use super::takeovers;
@@ -44,20 +46,22 @@ impl Run {
         self.is_broken |= !round.violations.is_empty();
         self.rounds.push(summary(round));
         self.sections.push(timeline::section(round));
+        flow_log::write(round)?;
         let sum = |name: &str| -> u64 {
             let of = |round: &Value| round[name].as_u64().unwrap_or(0);
             self.rounds.iter().map(of).sum()
         };
         let total = json!({
             "rounds": self.rounds.len(), "seconds": sum("seconds"), "faults": sum("faults"),
-            "requests": sum("requests"), "violations": sum("violations_found"),
+            "requests": sum("requests"), "flows": sum("flows"), "violations": sum("violations_found"),
         });
         let words = format!(
-            "{} rounds, {} minutes, {} faults, {} requests, {} violations",
+            "{} rounds, {} minutes, {} faults, {} requests, {} flows, {} violations",
             self.rounds.len(),
             sum("seconds") / 60,
             sum("faults"),
             sum("requests"),
+            sum("flows"),
             sum("violations_found")
         );
         let page = FRAME
@@ -102,6 +106,44 @@ fn requests(records: &Records) -> BTreeMap<&'static str, u64> {
     counts
 }
 
+/// How many flows of each kind were completed, and how many ended early.
+fn flows(records: &Records) -> BTreeMap<&'static str, (u64, u64)> {
+    let mut counts = BTreeMap::new();
+    for flow in &records.flows {
+        let count: &mut (u64, u64) = counts.entry(flow.kind.name()).or_default();
+        *(if flow.is_completed() {
+            &mut count.0
+        } else {
+            &mut count.1
+        }) += 1;
+    }
+    counts
+}
+
+fn interruptions(records: &Records) -> BTreeMap<&'static str, u64> {
+    let mut counts = BTreeMap::new();
+    for flow in &records.flows {
+        let word = match flow.interruption {
+            None => continue,
+            Some(Interruption::Abort) => "abort",
+            Some(Interruption::BrokenLock(_)) => "broken lock",
+            Some(Interruption::Maintenance) => "maintenance",
+            Some(Interruption::LostJob) => "lost job",
+        };
+        *counts.entry(word).or_default() += 1;
+    }
+    counts
+}
+
+/// How long baton took to undo each late request to Neutron that did harm.
+fn repairs(records: &Records) -> Vec<Ms> {
+    records
+        .flows
+        .iter()
+        .filter_map(|flow| flow.repaired_after)
+        .collect()
+}
+
 /// How long takeovers took, the shortest first.
 fn takeovers(records: &Records) -> Vec<Ms> {
     let mut times: Vec<Ms> = takeovers::of(records)
@@ -116,6 +158,8 @@ fn summary(round: &Round) -> Value {
     let faults = faults(records);
     let all = |of: fn(&(u64, u64)) -> u64| faults.values().map(of).sum::<u64>();
     let takeovers = takeovers(records);
+    let by_flow = flows(records).into_iter();
+    let by_flow = by_flow.map(|(name, n)| (name, json!({"completed": n.0, "ended_early": n.1})));
     json!({
         "seed": round.plan.seed,
         "members": round.plan.members,
@@ -125,6 +169,11 @@ fn summary(round: &Round) -> Value {
         "by_fault": faults.iter().map(|(name, count)| (*name, count.0)).collect::<BTreeMap<_, _>>(),
         "requests": records.calls.len(),
         "answers": requests(records),
+        "fast_track": round.plan.fast_track,
+        "flows": records.flows.len(),
+        "by_flow": by_flow.collect::<BTreeMap<_, _>>(),
+        "interruptions": interruptions(records),
+        "repair_ms": repairs(records),
         "takeover_ms": {"count": takeovers.len(), "median": takeovers.get(takeovers.len() / 2), "max": takeovers.last()},
         "healed_after_ms": round.last.healed_after_ms,
         "violations_found": round.violations.len(),
@@ -155,6 +204,22 @@ pub(super) fn words(round: &Round) -> String {
         counts(requests.map(|(name, n)| (name.to_owned(), n)).collect()),
         counts(made.filter(|(_, n)| *n > 0).collect()),
     );
+    if round.plan.flow_machines > 0 {
+        let by_flow = flows(records).into_iter();
+        let by_flow: Vec<String> = by_flow
+            .map(|(name, n)| format!("{}/{} {name}", n.0, n.0 + n.1))
+            .collect();
+        let interrupted = interruptions(records).into_iter();
+        let _infallible = writeln!(
+            text,
+            "    flows completed (fast_track = {}): {}\n    interruptions: {}\n    \
+             late network requests repaired after ms: {:?}",
+            round.plan.fast_track,
+            by_flow.join(", "),
+            counts(interrupted.map(|(name, n)| (name.to_owned(), n)).collect()),
+            repairs(records),
+        );
+    }
     for violation in &round.violations {
         let _infallible = writeln!(text, "    {}: {}", violation.check, violation.what);
     }
@@ -177,6 +242,11 @@ fn again(round: &Round) -> String {
         plan.seed,
         plan.members,
         plan.trouble_ms / 1000
+    );
+    let (machines, fast_track) = (plan.flow_machines, plan.fast_track);
+    let _infallible = write!(
+        text,
+        " --flow-machines {machines} --fast-track {fast_track}"
     );
     if !plan.only.is_empty() {
         let _infallible = write!(text, " --only '{}'", plan.only.join(","));

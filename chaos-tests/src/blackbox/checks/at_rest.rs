@@ -1,0 +1,74 @@
+//! Every node comes to rest. A flow that no operator has interrupted reaches its target whatever
+//! happens to the conductors, unless the manual names the failure.
+
+use crate::blackbox::flows::{Flow, Interruption, is_at_rest, is_failed};
+use crate::blackbox::history::Ms;
+use crate::blackbox::world::Records;
+use baton_bmc_sim::activity::Event;
+
+/// How long a fault has effects after its end: a conductor needs some seconds to be back.
+const AFTERMATH_MS: Ms = 10_000;
+
+/// Whether one of these faults, or any if none is named, had effects from `from` until the end.
+fn had_fault(records: &Records, flow: &Flow, from: Ms, names: &[&str]) -> bool {
+    records.injections.iter().any(|fault| {
+        let overlaps = fault.start <= flow.end && from <= fault.end + AFTERMATH_MS;
+        overlaps && (names.is_empty() || names.contains(&fault.name))
+    })
+}
+
+/// Whether the manual names this failure, and a fault that can cause it has happened.
+fn is_documented(records: &Records, flow: &Flow, error: &str) -> bool {
+    let says = |words: &str| error.contains(words);
+    if says("the machine was booted 2 times") {
+        // A machine keeps the address of the conductor from which it has booted.
+        let boot = flow
+            .journal
+            .last(|event| matches!(event, Event::Boot { .. }));
+        let after = boot.unwrap_or(0).saturating_sub(flow.began);
+        return had_fault(records, flow, flow.start + after, &[]);
+    }
+    if says("the conductor that served its file was replaced") || says("did not reach the BMC") {
+        return had_fault(records, flow, flow.start, &[]);
+    }
+    says("Too many open files") && had_fault(records, flow, flow.start, &["few files"])
+}
+
+pub(super) fn check(records: &Records, flow: &Flow) -> Option<String> {
+    let error = flow.node["last_error"].as_str().unwrap_or_default();
+    if !is_at_rest(&flow.node) {
+        let holder = &flow.node["reservation"];
+        return Some(format!(
+            "it did not come to rest; reservation: {holder}, last_error: {error}"
+        ));
+    }
+    if let Some(Interruption::BrokenLock(Some(state))) = &flow.interruption
+        && !is_failed(state)
+    {
+        return Some(format!(
+            "it was still in `{state}` after its lock was broken"
+        ));
+    }
+    if flow.is_completed() {
+        return None;
+    }
+    if !is_failed(flow.state()) && flow.interruption != Some(Interruption::Abort) {
+        return Some("that is neither its target nor a failure".to_owned());
+    }
+    let is_explained = match &flow.interruption {
+        Some(Interruption::Abort | Interruption::BrokenLock(_)) => true,
+        Some(Interruption::LostJob) => had_fault(records, flow, flow.start, &[]),
+        Some(Interruption::Maintenance) | None => is_documented(records, flow, error),
+    };
+    if !is_explained {
+        return Some(format!("nothing explains its failure: {error}"));
+    }
+    let mut events = flow.journal.events(flow.began);
+    let had_job = events.any(|(_, event)| matches!(event, Event::JobRunning { .. }));
+    let was_unset = flow.interruption == Some(Interruption::Maintenance);
+    if had_job && !was_unset && flow.node["maintenance"] != true {
+        return Some("the BMC had begun a job, and the node is not in maintenance".to_owned());
+    }
+    flow.is_token_valid
+        .then(|| "the token of its agent is still valid".to_owned())
+}

@@ -1,0 +1,43 @@
+//! A firmware or RAID job is sent at most once, and no conductor changes the power while one runs.
+//!
+//! No flow has the same job twice. A job whose file the BMC could not fetch may be sent again.
+
+use crate::blackbox::flows::Flow;
+use crate::blackbox::services::What;
+use baton_bmc_sim::activity::Event;
+use std::collections::BTreeSet;
+
+pub(super) fn check(flow: &Flow) -> Option<String> {
+    sent_twice(flow).or_else(|| switched(flow))
+}
+
+fn sent_twice(flow: &Flow) -> Option<String> {
+    let mut sent = BTreeSet::new();
+    for (_, event) in flow.journal.events(flow.since) {
+        match event {
+            Event::JobReceived { job, .. } if !sent.insert(job) => {
+                return Some(format!("the BMC got the job `{job}` twice"));
+            }
+            Event::JobNotFetched { job } => drop(sent.remove(job)),
+            _ => {}
+        }
+    }
+    None
+}
+
+fn switched(flow: &Flow) -> Option<String> {
+    let mut entries = flow.journal.power.iter().filter(|one| one.at >= flow.since);
+    entries.find_map(|entry| {
+        let by = entry.by?;
+        let what = match &entry.what {
+            What::Command(_, outcome) if outcome != "started" => return None,
+            What::Command(what, _) | What::Edge(what) => what,
+        };
+        let mut jobs = flow.journal.jobs();
+        let (job, runs) = jobs.find(|(_, runs)| runs.start < entry.at && entry.at < runs.end)?;
+        let after = entry.at - runs.start;
+        Some(format!(
+            "c{by} switched the machine ({what}) {after} ms into the job `{job}`"
+        ))
+    })
+}

@@ -1,0 +1,183 @@
+//! Each check of flows accepts a correct history, and finds the fault in one that differs from it.
+
+use super::{active, at_rest, cleaned, jobs, networks, stays_on};
+use crate::blackbox::flows::{Flow, Interruption, Journal, Kind, NetworkChange};
+use crate::blackbox::services::{Entry, What};
+use crate::blackbox::world::Records;
+use baton_bmc_sim::activity::{self, Device, Event};
+use serde_json::json;
+
+/// A flow with one event each second.
+fn flow(kind: Kind, state: &str, events: Vec<Event>) -> Flow {
+    let entry = |(seq, event)| activity::Entry {
+        seq,
+        at_ms: seq * 1000,
+        event,
+    };
+    Flow {
+        name: "f0".to_owned(),
+        kind,
+        start: 0,
+        end: 60_000,
+        interruption: None,
+        node: json!({"provision_state": state}),
+        fast_track: false,
+        journal: Journal {
+            activity: (1..).zip(events).map(entry).collect(),
+            ..Journal::default()
+        },
+        since: 0,
+        began: 0,
+        tenant: Some("tenant-a".to_owned()),
+        networks: Vec::new(),
+        is_token_valid: false,
+        repaired_after: None,
+    }
+}
+
+fn switch_off(flow: &mut Flow, at: u64) {
+    let (by, what) = (Some(1), What::Edge("off".to_owned()));
+    flow.journal.power.push(Entry {
+        machine: 0,
+        number: 1,
+        at,
+        by,
+        what,
+    });
+}
+
+fn finished(step: &str) -> Event {
+    Event::StepFinished {
+        step: step.to_owned(),
+    }
+}
+
+#[track_caller]
+fn finds(found: Option<String>, words: &str) {
+    assert!(
+        found.as_ref().is_some_and(|text| text.contains(words)),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn only_an_erasure_in_the_flow_makes_a_node_available() {
+    let mut provided = flow(Kind::Provide, "available", vec![finished("erase_devices")]);
+    assert_eq!(cleaned::check(&provided), None);
+    provided.began = 2000;
+    finds(cleaned::check(&provided), "not erased");
+}
+
+#[test]
+fn each_part_of_active_is_checked() {
+    let boot = |device| Event::Boot { device };
+    let events = vec![
+        Event::MediumInserted,
+        boot(Device::Medium),
+        finished("write_image"),
+        Event::MediumEjected,
+        boot(Device::Disk),
+    ];
+    let mut deployed = flow(Kind::Deploy, "active", events);
+    assert_eq!(active::check(&deployed), None);
+    for (index, words) in [(2, "image"), (3, "medium"), (4, "ramdisk")] {
+        let mut without = deployed.clone();
+        without.journal.activity.remove(index);
+        finds(active::check(&without), words);
+    }
+    deployed.is_token_valid = true;
+    finds(active::check(&deployed), "token");
+    switch_off(&mut deployed, 9000);
+    finds(active::check(&deployed), "is off");
+    assert_eq!(stays_on::check(&deployed), None);
+    deployed.node["disable_power_off"] = true.into();
+    finds(stays_on::check(&deployed), "switched off");
+}
+
+#[test]
+fn a_job_is_sent_again_only_if_its_file_never_came_and_is_not_cut_off() {
+    let job = || "bios-9".to_owned();
+    let received = || Event::JobReceived {
+        job: job(),
+        accepted: true,
+    };
+    let running = Event::JobRunning {
+        job: job(),
+        for_ms: 4000,
+    };
+    let events = vec![
+        received(),
+        Event::JobNotFetched { job: job() },
+        received(),
+        running,
+    ];
+    let mut updated = flow(Kind::Firmware, "manageable", events);
+    switch_off(&mut updated, 8000);
+    assert_eq!(jobs::check(&updated), None);
+    switch_off(&mut updated, 7000);
+    finds(jobs::check(&updated), "3000 ms into the job");
+    updated.journal.activity.remove(1);
+    finds(jobs::check(&updated), "twice");
+}
+
+#[test]
+fn a_machine_at_rest_is_in_the_networks_of_its_state() {
+    for (state, network, is_right) in [
+        ("active", Some("tenant-a"), true),
+        ("active", Some("tenant-b"), false),
+        ("active", None, false),
+        ("available", None, true),
+        ("available", Some("cleaning"), false),
+        ("deploy failed", Some("tenant-a"), false),
+    ] {
+        let mut ended = flow(Kind::Deploy, state, Vec::new());
+        ended.networks.extend(network.map(str::to_owned));
+        let found = networks::left_behind(&ended);
+        assert_eq!(found.is_none(), is_right, "{state}: {found:?}");
+    }
+}
+
+#[test]
+fn only_a_late_request_that_is_repaired_in_time_may_join_two_tenants() {
+    let count = |late, repaired_at: Option<u64>| {
+        let change = |at_ms, networks: &[&str], late| NetworkChange {
+            at_ms,
+            host: "node".to_owned(),
+            networks: networks.iter().map(|name| (*name).to_owned()).collect(),
+            sender: "c1".to_owned(),
+            late,
+        };
+        let mut changes = vec![change(0, &["tenant-a", "tenant-b"], late)];
+        changes.extend(repaired_at.map(|at| change(at, &["tenant-b"], false)));
+        networks::two_tenants(&changes).len()
+    };
+    assert_eq!(count(true, Some(30_000)), 0);
+    assert_eq!(count(true, Some(200_000)), 1);
+    assert_eq!(count(true, None), 1);
+    assert_eq!(count(false, Some(1)), 1);
+}
+
+#[test]
+fn a_flow_fails_only_for_a_reason() {
+    let check = |flow: &Flow| at_rest::check(&Records::default(), flow);
+    finds(
+        check(&flow(Kind::Deploy, "wait call-back", Vec::new())),
+        "did not come to rest",
+    );
+    let running = Event::JobRunning {
+        job: "bios-9".to_owned(),
+        for_ms: 1,
+    };
+    let mut failed = flow(Kind::Firmware, "clean failed", vec![running]);
+    finds(check(&failed), "nothing explains");
+    failed.interruption = Some(Interruption::LostJob);
+    finds(check(&failed), "nothing explains");
+    failed.interruption = Some(Interruption::BrokenLock(Some("cleaning".to_owned())));
+    finds(check(&failed), "still in `cleaning`");
+    failed.interruption = Some(Interruption::BrokenLock(Some("clean failed".to_owned())));
+    finds(check(&failed), "not in maintenance");
+    failed.node["maintenance"] = true.into();
+    assert_eq!(check(&failed), None);
+    failed.is_token_valid = true;
+    finds(check(&failed), "token");
+}

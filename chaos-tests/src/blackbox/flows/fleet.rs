@@ -1,0 +1,226 @@
+//! The machines for flows: their simulator, their files, their networks and their nodes.
+
+use super::{Kind, state};
+use crate::blackbox::Plan;
+use crate::blackbox::history::Ms;
+use crate::blackbox::network::{BMC_PORT, FILES_PORT, HUB, address};
+use crate::blackbox::services::{Machine, change_compute, start_bmcs};
+use crate::blackbox::world::{World, pause};
+use anyhow::{Context as _, bail};
+use baton_bmc_sim::redfish::parts::mac;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::process::Child;
+
+/// The control endpoint of their simulator.
+pub(super) const CONTROL_PORT: u16 = 6391;
+/// What the names of the networks of tenants begin with.
+pub(in crate::blackbox) const TENANT: &str = "tenant";
+/// How long a step of the agent takes: long enough to be hit by a fault.
+const STEP_MS: Ms = 500;
+/// How long a new node may take to become manageable.
+const ENROLL_LIMIT_MS: Ms = 60_000;
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Whether the node of this name is one for flows.
+pub(in crate::blackbox) fn is_flow_node(name: &str) -> bool {
+    name.starts_with('f')
+}
+
+/// A machine and its node.
+#[derive(Clone, Debug)]
+pub(in crate::blackbox) struct Node {
+    pub(super) machine: Machine,
+    pub(in crate::blackbox) name: String,
+    pub(in crate::blackbox) uuid: String,
+    /// For each tenant, the name of its network and the id of its port for this machine.
+    pub(super) vifs: Vec<(String, String)>,
+}
+
+/// A request to Neutron that is held back.
+#[derive(Clone, Debug)]
+pub(in crate::blackbox) struct Late {
+    /// The UUID of the node that it is about.
+    pub(in crate::blackbox) host: String,
+    /// The machine has moved on so far that the request would do harm, and its operator waits.
+    pub(in crate::blackbox) is_due: bool,
+}
+
+/// All machines for flows, perhaps none. Their simulator ends with this value.
+#[derive(Default)]
+pub(in crate::blackbox) struct Fleet {
+    _bmcs: Option<Child>,
+    pub(in crate::blackbox) nodes: Vec<Node>,
+    /// The directory with the ramdisk, the image and the firmware.
+    pub(super) files: PathBuf,
+    pub(super) fast_track: bool,
+    /// How often each flow was started.
+    started: Mutex<BTreeMap<Kind, u64>>,
+    late: Mutex<Option<Late>>,
+}
+
+/// Creates something in the simulated Neutron; its id.
+async fn create(path: &str, body: &Value) -> anyhow::Result<String> {
+    let created = change_compute("POST", path, body).await?;
+    Ok(created["id"].as_str().context("no id")?.to_owned())
+}
+
+impl Fleet {
+    /// Three of eight machines speak IPMI. All are on at first, as those must be that may not be
+    /// switched off.
+    pub(in crate::blackbox) async fn start(plan: &Plan) -> anyhow::Result<Self> {
+        if plan.flow_machines == 0 {
+            return Ok(Self::default());
+        }
+        let ipmi = plan.flow_machines * 3 / 8;
+        let script = |member| {
+            format!(
+                "--boot-script http://{}:{FILES_PORT}/boot.ipxe",
+                address(member)
+            )
+        };
+        let scripts: Vec<String> = (1..=plan.members).map(script).collect();
+        let options = format!(
+            "--ipmi {ipmi} --redfish {} --ipmi-port {} --redfish-port {} --personality ilo \
+             --power on --journal {} --agents {HUB} --step-ms {STEP_MS} {}",
+            plan.flow_machines - ipmi,
+            BMC_PORT + 50,
+            BMC_PORT + 150,
+            u16::MAX,
+            scripts.join(" ")
+        );
+        let log = plan.dir.join("bmc-sim-flows.log");
+        let (bmcs, machines) =
+            start_bmcs(&plan.programs.baton, &log, CONTROL_PORT, &options).await?;
+        for name in ["provisioning", "cleaning"] {
+            create("/networks", &json!({ "name": name })).await?;
+        }
+        let mut tenants = Vec::new();
+        for name in ["a", "b"].map(|tenant| format!("{TENANT}-{tenant}")) {
+            tenants.push((create("/networks", &json!({ "name": name })).await?, name));
+        }
+        let mut nodes = Vec::new();
+        for machine in machines {
+            let mut vifs = Vec::new();
+            for (id, name) in &tenants {
+                vifs.push((
+                    name.clone(),
+                    create("/ports", &json!({ "network_id": id })).await?,
+                ));
+            }
+            nodes.push(Node {
+                name: format!("f{}", machine.number),
+                uuid: format!("f0000000-0000-4000-8000-{:012}", machine.number),
+                machine,
+                vifs,
+            });
+        }
+        let fleet = Self {
+            _bmcs: Some(bmcs),
+            nodes,
+            files: plan.files(),
+            fast_track: plan.fast_track,
+            ..Self::default()
+        };
+        fleet.write_files()?;
+        Ok(fleet)
+    }
+
+    /// The simulated machines read only the kernel parameters, and baton only the boot record.
+    fn write_files(&self) -> anyhow::Result<()> {
+        std::fs::create_dir_all(&self.files)?;
+        for name in ["kernel", "ramdisk", "bootloader"] {
+            std::fs::write(self.files.join(name), name)?;
+        }
+        // One Linux partition of 1 MiB that begins after 1 MiB.
+        let mut disk = vec![0; 2 << 20];
+        disk[446..462].copy_from_slice(&[0x80, 0, 0, 0, 0x83, 0, 0, 0, 0, 8, 0, 0, 0, 8, 0, 0]);
+        disk[510..512].copy_from_slice(b"\x55\xaa");
+        Ok(std::fs::write(self.files.join("disk.raw"), disk)?)
+    }
+
+    pub(super) fn url(&self, file: &str) -> String {
+        format!("file://{}", self.files.join(file).display())
+    }
+
+    pub(super) fn started(&self) -> MutexGuard<'_, BTreeMap<Kind, u64>> {
+        self.started.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(in crate::blackbox) fn late(&self) -> MutexGuard<'_, Option<Late>> {
+        self.late.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Node {
+    pub(super) fn is_redfish(&self) -> bool {
+        self.machine.driver == "redfish"
+    }
+
+    /// One in four has `disable_power_off`; among eight, one of each protocol.
+    pub(super) const fn stays_on(&self) -> bool {
+        self.machine.number % 4 == 2
+    }
+
+    pub(super) fn path(&self, below: &str) -> String {
+        format!("/v1/nodes/{}{below}", self.name)
+    }
+
+    /// Creates the node with its ports, and makes it manageable.
+    pub(in crate::blackbox) async fn enroll(&self, world: &World) -> anyhow::Result<()> {
+        let number = self.machine.number;
+        let member = world.member(number % world.members.len() + 1);
+        let must = async |method: &str, path: &str, body: Value| match member
+            .api(method, path, &body, PATIENCE)
+            .await
+        {
+            Ok((200..=299, _)) => Ok(()),
+            other => bail!("could not enroll {}: {method} {path}: {other:?}", self.name),
+        };
+        let mut node = json!({
+            "uuid": self.uuid, "name": self.name, "driver": self.machine.driver,
+            "driver_info": self.machine.driver_info, "properties": {"cpu_arch": "x86_64"},
+            "automated_clean": true, "disable_power_off": self.stays_on(),
+            "boot_interface": "ipxe", "network_interface": "neutron",
+            "inspect_interface": "agent", "rescue_interface": "agent",
+        });
+        if self.is_redfish() {
+            node["boot_interface"] = "redfish-virtual-media".into();
+            for interface in ["bios_interface", "firmware_interface", "raid_interface"] {
+                node[interface] = "redfish".into();
+            }
+        }
+        must("POST", "/v1/nodes", node).await?;
+        // Both cards, or inspection would add the second one without its switch port.
+        for card in [1, 2] {
+            let link =
+                json!({"switch_id": "02:00:00:00:00:aa", "port_id": format!("{number}/{card}")});
+            let port = json!({
+                "node_uuid": self.uuid, "address": mac(u32::try_from(number)?, card),
+                "local_link_connection": link, "pxe_enabled": card == 1,
+            });
+            must("POST", "/v1/ports", port).await?;
+        }
+        if self.is_redfish() {
+            let disks = json!({"logical_disks": [{"raid_level": "1", "size_gb": 100}]});
+            must("PUT", &self.path("/states/raid"), disks).await?;
+        }
+        let limit = world.now() + ENROLL_LIMIT_MS;
+        while world.now() < limit {
+            let node = member.look(&self.path("")).await.unwrap_or_default();
+            match state(&node) {
+                "manageable" => return Ok(()),
+                "enroll" => {
+                    let manage = json!({"target": "manage"});
+                    drop(must("PUT", &self.path("/states/provision"), manage).await);
+                }
+                _ => {}
+            }
+            pause(200).await;
+        }
+        bail!("{} did not become manageable", self.name)
+    }
+}

@@ -1,0 +1,94 @@
+//! The flows: from which provision state each can start, and where it leads.
+
+/// A flow.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::blackbox) enum Kind {
+    Manage,
+    Provide,
+    Inspect,
+    Clean,
+    Firmware,
+    Raid,
+    Bios,
+    Adopt,
+    Deploy,
+    Rebuild,
+    Undeploy,
+    Service,
+    ServiceFirmware,
+    /// `abort` in `service failed`, which returns the machine to its instance.
+    LeaveService,
+    Rescue,
+    Unrescue,
+}
+
+use Kind::{
+    Adopt, Bios, Clean, Deploy, Firmware, Inspect, LeaveService, Manage, Provide, Raid, Rebuild,
+    Rescue, Service, ServiceFirmware, Undeploy, Unrescue,
+};
+
+impl Kind {
+    /// Those that an operator chooses from in this state.
+    pub(super) fn from_state(state: &str) -> &'static [Self] {
+        match state {
+            // Twice what leads to an instance, since most flows need one.
+            "manageable" => &[
+                Provide, Provide, Inspect, Clean, Firmware, Raid, Bios, Adopt,
+            ],
+            "available" => &[Deploy, Deploy, Manage],
+            "active" => &[Rebuild, Undeploy, Service, ServiceFirmware, Rescue],
+            "rescue" | "rescue failed" | "unrescue failed" => &[Unrescue, Undeploy],
+            "service failed" => &[LeaveService, Service, Undeploy],
+            "deploy failed" | "error" => &[Rebuild, Undeploy],
+            "clean failed" | "inspect failed" | "adopt failed" => &[Manage],
+            _ => &[],
+        }
+    }
+
+    /// Its name in reports, its `target` in the request, and the state that it leads to.
+    const fn row(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Manage => ("manage", "manage", "manageable"),
+            Provide => ("provide", "provide", "available"),
+            Inspect => ("inspection", "inspect", "manageable"),
+            Clean => ("manual cleaning", "clean", "manageable"),
+            Firmware => ("firmware", "clean", "manageable"),
+            Raid => ("RAID", "clean", "manageable"),
+            Bios => ("BIOS", "clean", "manageable"),
+            Adopt => ("adoption", "adopt", "active"),
+            Deploy => ("deployment", "active", "active"),
+            Rebuild => ("rebuild", "rebuild", "active"),
+            Undeploy => ("undeployment", "deleted", "available"),
+            Service => ("service", "service", "active"),
+            ServiceFirmware => ("firmware in service", "service", "active"),
+            LeaveService => ("abort of a failed service", "abort", "active"),
+            Rescue => ("rescue", "rescue", "rescue"),
+            Unrescue => ("unrescue", "unrescue", "active"),
+        }
+    }
+
+    pub(in crate::blackbox) const fn name(self) -> &'static str {
+        self.row().0
+    }
+
+    pub(super) const fn verb(self) -> &'static str {
+        self.row().1
+    }
+
+    pub(in crate::blackbox) const fn target(self) -> &'static str {
+        self.row().2
+    }
+
+    /// Whether it consists of jobs of the BMC.
+    pub(super) const fn has_jobs(self) -> bool {
+        matches!(self, Firmware | Raid | ServiceFirmware)
+    }
+
+    pub(super) const fn needs_redfish(self) -> bool {
+        self.has_jobs() || matches!(self, Bios)
+    }
+
+    pub(in crate::blackbox) const fn writes_image(self) -> bool {
+        matches!(self, Deploy | Rebuild)
+    }
+}

@@ -1,0 +1,108 @@
+//! Provisioning flows: machines of their own that are deployed, cleaned, rescued and updated while
+//! the faults happen. Each has an operator, who starts one flow after another and interrupts some.
+//!
+//! A flow ends as a [`Flow`]: the node as the API shows it, beside what the simulators saw. The
+//! checks read only that.
+
+mod evidence;
+mod fleet;
+mod kind;
+mod operator;
+
+pub(super) use evidence::{Journal, NetworkChange, network_changes};
+pub(super) use fleet::{Fleet, Late, TENANT, is_flow_node};
+pub(super) use kind::Kind;
+pub(super) use operator::run;
+
+use super::history::{Ms, Seconds};
+use serde_json::Value;
+use std::fmt;
+
+/// How long networks may be wrong after a takeover or a late request. The owner connects the
+/// machine again after 10 s and then with growing pauses, which takes up to a minute, and further
+/// faults delay that.
+pub(super) const REPAIR_LIMIT_MS: Ms = 90_000;
+
+/// What an operator did to a running flow.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Interruption {
+    /// An abort was accepted, or got no response.
+    Abort,
+    /// Its lock was broken; the provision state right after that, if the response came.
+    BrokenLock(Option<String>),
+    /// Maintenance was set for some seconds.
+    Maintenance,
+    /// baton said that it does not know whether the BMC has a job, and so would keep the lock for
+    /// the limit of the step. The operator broke it.
+    LostJob,
+}
+
+/// One flow, from its request until its node was at rest.
+#[derive(Clone, Debug)]
+pub(super) struct Flow {
+    /// The name of the node.
+    pub(super) name: String,
+    pub(super) kind: Kind,
+    pub(super) start: Ms,
+    pub(super) end: Ms,
+    pub(super) interruption: Option<Interruption>,
+    /// The node at the end.
+    pub(super) node: Value,
+    /// Whether the conductors leave agents running.
+    pub(super) fast_track: bool,
+    /// All that the machine has done up to the end.
+    pub(super) journal: Journal,
+    /// When the former flow ended, and when this one was requested, on the clock of the journal.
+    pub(super) since: Ms,
+    pub(super) began: Ms,
+    /// The network of the VIF that the operator attached last.
+    pub(super) tenant: Option<String>,
+    /// The networks in which Neutron has the machine at the end.
+    pub(super) networks: Vec<String>,
+    /// Whether baton accepted a heartbeat with the token of the last agent at the end.
+    pub(super) is_token_valid: bool,
+    /// How long the networks were wrong after a late request that came at the end.
+    pub(super) repaired_after: Option<Ms>,
+}
+
+/// The provision state of a node.
+pub(super) fn state(node: &Value) -> &str {
+    node["provision_state"].as_str().unwrap_or_default()
+}
+
+/// Whether the last work has failed in this state.
+pub(super) fn is_failed(state: &str) -> bool {
+    state.ends_with(" failed") || state == "error"
+}
+
+/// Whether nothing goes on in this state until somebody asks for it.
+fn is_final(state: &str) -> bool {
+    is_failed(state) || ["manageable", "available", "active", "rescue"].contains(&state)
+}
+
+/// Whether a node is in such a state, and not locked.
+pub(super) fn is_at_rest(node: &Value) -> bool {
+    is_final(state(node)) && node["reservation"].is_null()
+}
+
+impl Flow {
+    pub(super) fn state(&self) -> &str {
+        state(&self.node)
+    }
+
+    /// Whether it has led to the state that it is for.
+    pub(super) fn is_completed(&self) -> bool {
+        self.state() == self.kind.target()
+    }
+}
+
+impl fmt::Display for Flow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (start, end) = (Seconds(self.start), Seconds(self.end));
+        write!(f, "{start}–{end} s, {} of {}", self.kind.name(), self.name)?;
+        if let Some(interruption) = &self.interruption {
+            write!(f, " ({interruption:?})")?;
+        }
+        write!(f, " ended in `{}`", self.state())
+    }
+}

@@ -1,0 +1,302 @@
+//! The operator of one machine: it chooses a flow, starts it, perhaps interrupts it, and waits.
+//!
+//! It repairs nothing that baton has promised to do itself. It does what the manual asks of an
+//! operator: it lets a job of the BMC end before it touches a failed node, and ends the maintenance.
+
+mod interrupt;
+mod prepare;
+
+use super::fleet::Node;
+use super::{Flow, Journal, Kind, REPAIR_LIMIT_MS, evidence, is_at_rest, is_failed, state};
+use crate::blackbox::checks;
+use crate::blackbox::clients::Work;
+use crate::blackbox::history::Ms;
+use crate::blackbox::http::{Answer, Lost};
+use crate::blackbox::member::Member;
+use crate::blackbox::services::compute_control;
+use crate::blackbox::world::{World, pause};
+use crate::rng::Rng;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Between two reads of the node.
+const POLL_MS: Ms = 250;
+/// How long a request is waited for: longer than any conductor is paused.
+const PATIENCE: Duration = Duration::from_secs(35);
+/// How long a flow may take. Without faults it takes less than 10 s. Two boots that bring no agent
+/// take 40 s, and a BMC session that cannot be ended is waited for 125 s.
+const REST_LIMIT_MS: Ms = 180_000;
+/// How long a request without a response is given to show in the node.
+const UNKNOWN_MS: Ms = 10_000;
+/// How long after a completed flow the machine may take to show it: a reset takes 300 ms, and the
+/// simulator notices a boot after 100 ms more, or later on a loaded machine.
+const BOOT_MS: Ms = 5000;
+
+struct Operator<'a> {
+    world: &'a World,
+    node: &'a Node,
+    rng: Rng,
+    /// The member that it asks, until that fails to respond.
+    via: usize,
+    /// The index in [`Node::vifs`] of the VIF that it attached last.
+    vif: Option<usize>,
+    /// Flows that it has prepared, which makes each firmware version and BIOS setting a new one.
+    count: u64,
+    /// When its last flow ended, on the clock of the journal.
+    since: Ms,
+}
+
+/// Runs flows on one node until `work` is stopped, and finishes the last one.
+pub(in crate::blackbox) async fn run(
+    world: &World,
+    work: &Work,
+    node: &Node,
+    rng: Rng,
+) -> anyhow::Result<()> {
+    let mut operator = Operator {
+        world,
+        node,
+        rng,
+        via: 1,
+        vif: None,
+        count: 0,
+        since: 0,
+    };
+    while !work.is_stopped() {
+        pause(operator.rng.between(50, 500)).await;
+        operator.change_member();
+        let Some(flow) = operator.start().await? else {
+            continue;
+        };
+        let flow = operator.finish(flow).await?;
+        // What follows a wrong end would only repeat the finding.
+        let is_wrong = !is_at_rest(&flow.node) || checks::is_unsettled(&flow);
+        operator.since = flow.journal.now;
+        world.records().flows.push(flow);
+        if is_wrong {
+            break;
+        }
+    }
+    Ok(())
+}
+
+impl Operator<'_> {
+    fn member(&self) -> &Member {
+        self.world.member(self.via)
+    }
+
+    fn change_member(&mut self) {
+        let drawn = self.rng.between(1, self.world.members.len() as u64);
+        self.via = usize::try_from(drawn).unwrap_or(1);
+    }
+
+    async fn read(&mut self) -> Option<Value> {
+        let node = self.member().look(&self.node.path("")).await;
+        if node.is_none() {
+            self.change_member();
+        }
+        node
+    }
+
+    /// Reads the node until it is as wanted; `None` if it is not within the limit.
+    async fn wait(&mut self, limit: Ms, is_wanted: impl Fn(&Value) -> bool) -> Option<Value> {
+        let deadline = self.world.now() + limit;
+        while self.world.now() < deadline {
+            if let Some(node) = self.read().await.filter(&is_wanted) {
+                return Some(node);
+            }
+            pause(POLL_MS).await;
+        }
+        None
+    }
+
+    async fn send(&self, method: &str, below: &str, body: &Value) -> Answer {
+        let path = self.node.path(below);
+        self.member().api(method, &path, body, PATIENCE).await
+    }
+
+    async fn journal(&self) -> anyhow::Result<Journal> {
+        Journal::read(self.node.machine.number).await
+    }
+
+    /// Whether a request to Neutron about this machine is held back.
+    fn has_late_request(&self) -> bool {
+        let late = self.world.fleet.late();
+        late.as_ref()
+            .is_some_and(|late| late.host == self.node.uuid)
+    }
+
+    /// Mostly the flow that has run least, so that a short round has all of them.
+    fn choose(&mut self, state: &str) -> Option<Kind> {
+        let kinds = Kind::from_state(state).iter().copied();
+        let kinds: Vec<Kind> = kinds
+            .filter(|kind| self.node.is_redfish() || !kind.needs_redfish())
+            // baton refuses jobs that may have to switch such a machine off.
+            .filter(|kind| !self.node.stays_on() || !kind.has_jobs())
+            .collect();
+        if self.has_late_request() {
+            // The shortest way to another tenant.
+            let onward = [Kind::Undeploy, Kind::Deploy, Kind::Provide];
+            if let Some(kind) = onward.into_iter().find(|kind| kinds.contains(kind)) {
+                return Some(kind);
+            }
+        }
+        let mut started = self.world.fleet.started();
+        let least = kinds.iter().min_by_key(|kind| started.get(*kind).copied());
+        let any = self.rng.pick(&kinds);
+        let kind = *if self.rng.chance(60) { least } else { any }?;
+        *started.entry(kind).or_default() += 1;
+        Some(kind)
+    }
+
+    /// Starts a flow; `None` if a fault or a lock was in the way.
+    async fn start(&mut self) -> anyhow::Result<Option<Flow>> {
+        let Some(before) = self.read().await.filter(is_at_rest) else {
+            return Ok(None);
+        };
+        if before["maintenance"] == true {
+            drop(self.send("DELETE", "/maintenance", &Value::Null).await);
+            return Ok(None);
+        }
+        let Some(kind) = self.choose(state(&before)) else {
+            return Ok(None);
+        };
+        let Some(request) = self.prepare(kind).await? else {
+            return Ok(None);
+        };
+        let (journal, start) = (self.journal().await?, self.world.now());
+        let has_started = match self.send("PUT", "/states/provision", &request).await {
+            Ok((202, _)) => true,
+            Ok((400, refusal)) => {
+                let (name, from) = (&self.node.name, state(&before));
+                let text = format!("{} of {name} in `{from}`: {refusal}", kind.name());
+                self.world.records().refusals.push((start, text));
+                false
+            }
+            Ok((401..=499, _)) | Err(Lost::NotSent) => false,
+            Ok(_) | Err(Lost::Unknown(_)) => {
+                let keys = ["provision_state", "provision_updated_at"];
+                let has_moved = |node: &Value| keys.iter().any(|key| node[*key] != before[*key]);
+                self.wait(UNKNOWN_MS, has_moved).await.is_some()
+            }
+        };
+        Ok(has_started.then(|| Flow {
+            name: self.node.name.clone(),
+            kind,
+            start,
+            end: start,
+            interruption: None,
+            node: Value::Null,
+            fast_track: self.world.fleet.fast_track,
+            since: self.since,
+            began: journal.now,
+            journal,
+            tenant: None,
+            networks: Vec::new(),
+            is_token_valid: false,
+            repaired_after: None,
+        }))
+    }
+
+    /// Follows a flow until its node is at rest, and collects the evidence.
+    async fn finish(&mut self, mut flow: Flow) -> anyhow::Result<Flow> {
+        let mut plan = self.plan(flow.kind);
+        while self.world.now() < flow.start + REST_LIMIT_MS {
+            if let Some(node) = self.read().await {
+                flow.node = node;
+                if is_at_rest(&flow.node) {
+                    break;
+                }
+                self.interfere(&mut flow, &mut plan).await?;
+            }
+            pause(POLL_MS).await;
+        }
+        flow.end = self.world.now();
+        if !is_at_rest(&flow.node) {
+            self.observe(&mut flow).await?;
+            return Ok(flow);
+        }
+        if flow.kind == Kind::Adopt && flow.is_completed() {
+            // Adoption connects nothing; a VIF does.
+            while !self.attach_next_vif().await && self.world.now() < flow.end + REST_LIMIT_MS {
+                self.change_member();
+                pause(POLL_MS).await;
+            }
+        }
+        self.settle(&mut flow).await?;
+        if self.await_late_request(&flow).await? {
+            let released = self.world.now();
+            self.settle(&mut flow).await?;
+            let is_repaired = !checks::is_unsettled(&flow);
+            flow.repaired_after = is_repaired.then(|| self.world.now() - released);
+        }
+        Ok(flow)
+    }
+
+    /// Waits for what baton does after the end of a flow, and for a job that is still running.
+    async fn settle(&mut self, flow: &mut Flow) -> anyhow::Result<()> {
+        let begun = self.world.now();
+        // A clean-up follows an early end. A completed flow has nothing left to do but a repair of
+        // its networks.
+        let is_done = flow.is_completed() && flow.kind != Kind::LeaveService;
+        loop {
+            self.observe(flow).await?;
+            let waited = self.world.now() - begun;
+            let is_settled = !flow.journal.has_job() && !checks::is_unsettled(flow);
+            let is_too_late = is_done && waited > BOOT_MS && checks::is_not_active(flow);
+            if is_settled || is_too_late || waited > REPAIR_LIMIT_MS {
+                return Ok(());
+            }
+            pause(POLL_MS).await;
+        }
+    }
+
+    async fn observe(&mut self, flow: &mut Flow) -> anyhow::Result<()> {
+        flow.journal = self.journal().await?;
+        flow.networks = evidence::networks(&self.node.uuid).await?;
+        flow.tenant = self.vif.map(|vif| self.node.vifs[vif].0.clone());
+        let has_ended = flow.state() == "active" || is_failed(flow.state());
+        if let Some((token, url)) = flow.journal.agent().filter(|_| has_ended) {
+            let heartbeat =
+                json!({"callback_url": url, "agent_token": token, "agent_version": "13.0.0"});
+            let deadline = self.world.now() + REPAIR_LIMIT_MS;
+            flow.is_token_valid = loop {
+                match self.member().heartbeat(&self.node.uuid, &heartbeat).await {
+                    Ok((202, _)) => break true,
+                    Ok((400..=499, _)) => break false,
+                    other => anyhow::ensure!(
+                        self.world.now() < deadline,
+                        "no member answers heartbeats for {}: {other:?}",
+                        self.node.name
+                    ),
+                }
+                self.change_member();
+                pause(POLL_MS).await;
+            };
+        }
+        Ok(())
+    }
+
+    /// If a held request would now change the networks of the machine, lets it arrive and leaves
+    /// the node alone, so that nothing but baton's own repair can help. Whether it did.
+    async fn await_late_request(&mut self, flow: &Flow) -> anyhow::Result<bool> {
+        if !self.has_late_request() {
+            return Ok(false);
+        }
+        let effect = compute_control("/hold").await?["effect"].take();
+        let is_of_tenant = effect["network"] == json!(flow.tenant);
+        // The port of the former tenant does most harm once the next one has the machine.
+        let can_be_worse = is_of_tenant && flow.state() == "available" && self.rng.chance(50);
+        if effect.is_null() || can_be_worse || checks::is_unsettled(flow) {
+            return Ok(false);
+        }
+        if let Some(late) = self.world.fleet.late().as_mut() {
+            late.is_due = true;
+        }
+        // The fault ends at once now, and in any case within its own limit.
+        while self.has_late_request() {
+            pause(50).await;
+        }
+        Ok(true)
+    }
+}

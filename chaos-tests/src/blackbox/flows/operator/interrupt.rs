@@ -1,0 +1,144 @@
+//! What an operator does to a running flow: abort it, break its lock, or set maintenance.
+
+use super::{Operator, REST_LIMIT_MS};
+use crate::blackbox::flows::{Flow, Interruption, Kind, is_final, state};
+use crate::blackbox::history::Ms;
+use crate::blackbox::http::{Answer, Lost};
+use serde_json::{Value, json};
+
+/// What baton shows while it waits for the result of a job whose task it has not recorded.
+const LOST_JOB: &str = "the response to the command was lost";
+/// How long that is watched. If the BMC got a RAID job, its result shows within 2 s.
+const LOST_JOB_MS: Ms = 10_000;
+/// The reason for maintenance and broken locks.
+const REASON: &str = "chaos";
+
+#[derive(Clone, Copy)]
+enum Action {
+    Abort,
+    BreakLock,
+    Maintenance,
+}
+
+/// What is still to be done to a flow.
+#[derive(Default)]
+pub(super) struct Plan {
+    action: Option<Action>,
+    /// From when it is tried; in a flow with jobs, also not before one runs.
+    at: Ms,
+    /// When the maintenance is to end.
+    maintenance_until: Ms,
+    /// Since when baton says [`LOST_JOB`].
+    lost_since: Option<Ms>,
+}
+
+/// Whether a request was refused or never sent, and so has no effect.
+const fn is_refused(answer: &Answer) -> bool {
+    matches!(answer, Ok((400..=499, _)) | Err(Lost::NotSent))
+}
+
+impl Operator<'_> {
+    /// A third of the flows are interrupted, unless a late request waits for them.
+    pub(super) fn plan(&mut self, kind: Kind) -> Plan {
+        let (actions, delay_max): (&[Action], _) = if kind.has_jobs() {
+            // These never wait, so they cannot be aborted.
+            (
+                &[Action::BreakLock, Action::BreakLock, Action::Maintenance],
+                0,
+            )
+        } else {
+            (
+                &[Action::Abort, Action::BreakLock, Action::Maintenance],
+                3000,
+            )
+        };
+        let action = self.rng.pick(actions).copied();
+        let is_interrupted = self.rng.chance(33) && !self.has_late_request();
+        Plan {
+            action: action.filter(|_| is_interrupted),
+            at: self.world.now() + self.rng.below(delay_max),
+            ..Plan::default()
+        }
+    }
+
+    /// Does what is due in a flow that is not at rest.
+    pub(super) async fn interfere(
+        &mut self,
+        flow: &mut Flow,
+        plan: &mut Plan,
+    ) -> anyhow::Result<()> {
+        let now = self.world.now();
+        if is_final(flow.state()) {
+            return Ok(());
+        }
+        if flow.node["maintenance_reason"] == REASON && now >= plan.maintenance_until {
+            drop(self.send("DELETE", "/maintenance", &Value::Null).await);
+        }
+        if flow.kind.has_jobs() {
+            let has_job = self.journal().await?.has_job();
+            if !has_job && self.has_lost_job(plan).await && self.break_lock().await.is_some() {
+                flow.interruption = Some(Interruption::LostJob);
+            }
+            if !has_job {
+                return Ok(());
+            }
+        }
+        let Some(action) = plan.action.filter(|_| now >= plan.at) else {
+            return Ok(());
+        };
+        let done = match action {
+            Action::Abort => self.abort(flow.state()).await,
+            Action::BreakLock => self.break_lock().await,
+            Action::Maintenance => {
+                plan.maintenance_until = now + self.rng.between(500, 3000);
+                let set = self
+                    .send("PUT", "/maintenance", &json!({ "reason": REASON }))
+                    .await;
+                (!is_refused(&set)).then_some(Interruption::Maintenance)
+            }
+        };
+        if done.is_some() {
+            (flow.interruption, plan.action) = (done, None);
+        }
+        Ok(())
+    }
+
+    async fn abort(&self, state: &str) -> Option<Interruption> {
+        if !state.contains("wait") {
+            return None;
+        }
+        let abort = json!({"target": "abort"});
+        let response = self.send("PUT", "/states/provision", &abort).await;
+        (!is_refused(&response)).then_some(Interruption::Abort)
+    }
+
+    /// Breaks the lock of the flow, and no later one.
+    async fn break_lock(&mut self) -> Option<Interruption> {
+        let name = &self.node.name;
+        let locks = self.member().admin("/admin/v1/locks").await?;
+        let mut locks = locks["locks"].as_array()?.iter();
+        let lock = locks.find(|lock| lock["name"] == name.as_str() && !is_final(state(lock)))?;
+        let path = format!("/admin/v1/nodes/{name}/lock/break");
+        let body = json!({"intent": lock["intent"], "reason": REASON});
+        let response = self.member().operate(&path, &body).await;
+        if is_refused(&response) {
+            return None;
+        }
+        let after = match response {
+            Ok((200, _)) => self.wait(REST_LIMIT_MS, |_| true).await,
+            _ => None,
+        };
+        Some(Interruption::BrokenLock(
+            after.map(|node| state(&node).to_owned()),
+        ))
+    }
+
+    /// Whether baton has been waiting for a job of which it does not know whether it was sent.
+    async fn has_lost_job(&self, plan: &mut Plan) -> bool {
+        let path = format!("/admin/v1/nodes/{}", self.node.name);
+        let shown = self.member().admin(&path).await.unwrap_or_default();
+        let now = self.world.now();
+        let says_so = shown["live"]["waiting_for"].to_string().contains(LOST_JOB);
+        says_so && now - *plan.lost_since.get_or_insert(now) > LOST_JOB_MS
+    }
+}

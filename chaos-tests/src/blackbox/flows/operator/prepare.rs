@@ -1,0 +1,135 @@
+//! What an operator does before a flow, and the request that starts it.
+
+use super::{BOOT_MS, Operator, POLL_MS, UNKNOWN_MS};
+use crate::blackbox::flows::{Kind, is_at_rest};
+use crate::blackbox::history::Ms;
+use crate::blackbox::world::pause;
+use baton_bmc_sim::activity::Device;
+use serde_json::{Value, json};
+
+/// How long a BMC writes firmware: long enough for a takeover and what follows it.
+const FLASH_MS: Ms = 4000;
+
+fn step(interface: &str, step: &str, args: Value) -> Value {
+    json!({"interface": interface, "step": step, "args": args})
+}
+
+impl Operator<'_> {
+    /// The body of the request; `None` if something that the flow needs could not be done.
+    pub(super) async fn prepare(&mut self, kind: Kind) -> anyhow::Result<Option<Value>> {
+        self.count += 1;
+        let is_ready = match kind {
+            Kind::Deploy => self.set_image().await && self.attach_next_vif().await,
+            Kind::Rebuild => self.set_image().await && self.attach_vif().await,
+            Kind::Adopt => self.set_image().await && self.start_from_disk().await?,
+            _ => true,
+        };
+        let steps = match kind {
+            Kind::Clean | Kind::Service => vec![step("deploy", "burnin_cpu", json!({}))],
+            Kind::Firmware | Kind::ServiceFirmware => vec![self.firmware_step()?],
+            Kind::Raid => ["delete_configuration", "create_configuration"]
+                .map(|name| step("raid", name, json!({})))
+                .into(),
+            Kind::Bios => {
+                let setting = json!({"name": "AssetTag", "value": format!("tag-{}", self.count)});
+                vec![step(
+                    "bios",
+                    "apply_configuration",
+                    json!({"settings": [setting]}),
+                )]
+            }
+            _ => Vec::new(),
+        };
+        let mut request = json!({"target": kind.verb()});
+        if !steps.is_empty() {
+            request[format!("{}_steps", kind.verb())] = steps.into();
+        }
+        if kind == Kind::Rescue {
+            request["rescue_password"] = "let me in".into();
+        }
+        Ok(is_ready.then_some(request))
+    }
+
+    async fn succeeds(&self, method: &str, below: &str, body: &Value) -> bool {
+        matches!(self.send(method, below, body).await, Ok((200..=299, _)))
+    }
+
+    async fn set_image(&self) -> bool {
+        let image = self.world.fleet.url("disk.raw");
+        let patch = json!([{"op": "add", "path": "/instance_info/image_source", "value": image}]);
+        self.succeeds("PATCH", "", &patch).await
+    }
+
+    /// A step with a version that no other flow has, so that each job can be told from all others.
+    fn firmware_step(&mut self) -> anyhow::Result<Value> {
+        let parts = [("bios", "bios"), ("bmc", "bmc"), ("nic:1", "nic")];
+        let (component, part) = self.rng.pick(&parts).copied().unwrap_or(parts[0]);
+        let file = format!("{part}-9.{}.{}.bin", self.node.machine.number, self.count);
+        let fleet = &self.world.fleet;
+        std::fs::write(fleet.files.join(&file), format!("takes_ms={FLASH_MS}"))?;
+        let setting = json!({"component": component, "url": fleet.url(&file)});
+        Ok(step("firmware", "update", json!({"settings": [setting]})))
+    }
+
+    /// Gives the machine to the other tenant.
+    pub(super) async fn attach_next_vif(&mut self) -> bool {
+        let former = self.vif;
+        self.vif = Some(former.map_or(0, |vif| (vif + 1) % self.node.vifs.len()));
+        let is_attached = self.attach_vif().await;
+        if !is_attached {
+            self.vif = former;
+        }
+        is_attached
+    }
+
+    /// Makes the port of the present tenant the only VIF of the node.
+    async fn attach_vif(&mut self) -> bool {
+        let wanted = &self.node.vifs[*self.vif.get_or_insert(0)].1;
+        let Some(list) = self.member().look(&self.node.path("/vifs")).await else {
+            return false;
+        };
+        let attached = list["vifs"].as_array().into_iter().flatten();
+        let attached: Vec<&str> = attached.filter_map(|vif| vif["id"].as_str()).collect();
+        for other in attached.iter().filter(|id| **id != wanted.as_str()) {
+            if !self
+                .succeeds("DELETE", &format!("/vifs/{other}"), &Value::Null)
+                .await
+            {
+                return false;
+            }
+        }
+        attached.contains(&wanted.as_str())
+            || self
+                .succeeds("POST", "/vifs", &json!({ "id": wanted }))
+                .await
+    }
+
+    /// Only a machine that runs its own system is adopted. Whether it does now.
+    async fn start_from_disk(&mut self) -> anyhow::Result<bool> {
+        let journal = self.journal().await?;
+        if journal.runs_from() == Some(Device::Disk) {
+            return Ok(!journal.has_medium());
+        }
+        // With `fast_track`, an agent may be running; such a machine has no system of its own.
+        if journal.runs_from().is_some() || journal.has_medium() {
+            return Ok(false);
+        }
+        let (disk, on) = (
+            json!({"boot_device": "disk"}),
+            json!({"target": "power on"}),
+        );
+        if !self.succeeds("PUT", "/management/boot_device", &disk).await
+            || !self.succeeds("PUT", "/states/power", &on).await
+            || self.wait(UNKNOWN_MS, is_at_rest).await.is_none()
+        {
+            return Ok(false);
+        }
+        for _ in 0..BOOT_MS / POLL_MS {
+            if self.journal().await?.runs_from() == Some(Device::Disk) {
+                return Ok(true);
+            }
+            pause(POLL_MS).await;
+        }
+        Ok(false)
+    }
+}

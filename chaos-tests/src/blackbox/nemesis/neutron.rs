@@ -1,0 +1,77 @@
+//! A request to Neutron that arrives after its sender has lost the node. Neutron cannot refuse it.
+
+use super::{Made, Scene};
+use crate::blackbox::flows::{Late, TENANT};
+use crate::blackbox::history::Ms;
+use crate::blackbox::network::member_at;
+use crate::blackbox::services::{change_compute, compute_control};
+use crate::blackbox::world::pause;
+use anyhow::Context as _;
+use serde_json::{Value, json};
+
+/// How long a fitting request is waited for: the first deployment of a round takes 10 s to come.
+const REQUEST_LIMIT_MS: Ms = 20_000;
+/// The longest pause: time for the rest of a deployment, an undeployment and the next deployment.
+const PAUSE_LIMIT_MS: Ms = 30_000;
+
+impl Scene<'_> {
+    /// Neutron holds a request back, and its sender is paused. The request is carried out when
+    /// another conductor has moved the machine on.
+    pub(super) async fn late_network_request(&mut self) -> anyhow::Result<Made> {
+        let holds = [(true, TENANT), (true, TENANT), (true, ""), (false, TENANT)];
+        let (binds, network) = self.rng.pick(&holds).copied().unwrap_or(holds[0]);
+        change_compute("PUT", "/hold", &json!({"binds": binds, "network": network})).await?;
+        let paused = self.pause_sender().await;
+        let released = change_compute("DELETE", "/hold", &Value::Null).await;
+        *self.world.fleet.late() = None;
+        let Some(away) = paused? else {
+            return Ok(Made::No("no such request came".to_owned()));
+        };
+        self.world.member(self.victim).signal("CONT").await?;
+        let released = released?;
+        let (meant, effect) = (&released["meant"], &released["effect"]);
+        Ok(if effect.is_null() {
+            Made::Yes(format!("{meant} came {away} ms late, and changed nothing"))
+        } else {
+            Made::Yes(format!("{effect} came {away} ms late"))
+        })
+    }
+
+    /// For how long the sender of the held request was paused; `None` if there is none.
+    async fn pause_sender(&mut self) -> anyhow::Result<Option<Ms>> {
+        let deadline = self.world.now() + REQUEST_LIMIT_MS;
+        let held = loop {
+            let held = compute_control("/hold").await?;
+            if !held.is_null() {
+                break held;
+            }
+            if self.world.now() > deadline {
+                return Ok(None);
+            }
+            pause(50).await;
+        };
+        let sender = held["request"]["sender"].as_str().and_then(member_at);
+        self.victim = sender.context("no member has sent the held request")?;
+        self.world.member(self.victim).signal("STOP").await?;
+        let host = held["meant"]["host"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
+        *self.world.fleet.late() = Some(Late {
+            host,
+            is_due: false,
+        });
+        let paused = self.world.now();
+        let is_due = || {
+            self.world
+                .fleet
+                .late()
+                .as_ref()
+                .is_some_and(|late| late.is_due)
+        };
+        while !is_due() && self.world.now() < paused + PAUSE_LIMIT_MS {
+            pause(50).await;
+        }
+        Ok(Some(self.world.now() - paused))
+    }
+}
