@@ -1,0 +1,381 @@
+//! Flows that an operator interrupts, and machines that must stay on. What happened to a machine is
+//! read from its simulator. `chaos-tests` does the same at random moments, with failing conductors.
+
+use crate::deploy::reaches;
+use crate::firmware::update;
+use crate::support::{Dev, eventually, exchange, get};
+use serde_json::{Value, json};
+use std::path::Path;
+
+/// Steps of the agent that end within a test, and steps that do not, in milliseconds.
+const SHORT: &str = "100";
+const ENDLESS: &str = "600000";
+
+/// One conductor, with an IPMI machine and a Redfish machine.
+fn start(data: &Path, step_ms: &str, fast_track: bool) -> Dev {
+    let arguments = [
+        "--conductors",
+        "1",
+        "--sync-interval",
+        "1",
+        "--step-delay",
+        step_ms,
+    ];
+    let options = [
+        ("BATON__DEPLOY__FAST_TRACK", &*fast_track.to_string()),
+        ("BATON__IPMI__MIN_COMMAND_INTERVAL", "0"),
+    ];
+    Dev::start_configured(2, data, &arguments, &options)
+}
+
+fn steps(interface: &str, step: &str) -> Value {
+    json!([{"interface": interface, "step": step}])
+}
+
+/// A node and its machine.
+struct Node<'a> {
+    dev: &'a Dev,
+    name: &'static str,
+}
+
+impl<'a> Node<'a> {
+    /// The IPMI node and the Redfish node, available and with an image.
+    fn both(dev: &'a Dev) -> [Self; 2] {
+        ["sim-00000", "sim-00001"].map(|name| {
+            let node = Self { dev, name };
+            node.reaches("available");
+            node.set_image();
+            node
+        })
+    }
+
+    fn send(&self, method: &str, below: &str, body: &Value) -> Option<Value> {
+        let path = format!("/v1/nodes/{}{below}", self.name);
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
+        exchange(self.dev.api(1), method, &path, &body)
+    }
+
+    #[track_caller]
+    fn must(&self, method: &str, below: &str, body: &Value) -> Value {
+        let response = self.send(method, below, body);
+        assert!(
+            response.is_some(),
+            "{method} {}{below} {body} was refused",
+            self.name
+        );
+        response.unwrap_or_default()
+    }
+
+    fn record(&self) -> Value {
+        self.must("GET", "", &Value::Null)
+    }
+
+    fn set(&self, path: &str, value: Value) {
+        self.must(
+            "PATCH",
+            "",
+            &json!([{"op": "add", "path": path, "value": value}]),
+        );
+    }
+
+    fn set_image(&self) {
+        let line = self.dev.line("image ");
+        self.set(
+            "/instance_info/image_source",
+            json!(line.split_whitespace().last()),
+        );
+    }
+
+    fn provision(&self, verb: &str) {
+        self.must("PUT", "/states/provision", &json!({ "target": verb }));
+    }
+
+    /// Starts a cleaning or a service.
+    fn run(&self, verb: &str, steps: Value) {
+        let request = json!({"target": verb, format!("{verb}_steps"): steps});
+        self.must("PUT", "/states/provision", &request);
+    }
+
+    fn reaches(&self, state: &str) -> Value {
+        reaches(self.dev, 1, self.name, state)
+    }
+
+    fn go(&self, verb: &str, state: &str) -> Value {
+        self.provision(verb);
+        self.reaches(state)
+    }
+
+    /// Waits until the node is not locked, in one of these states.
+    fn rests(&self, states: &[&str]) -> Value {
+        eventually(&format!("{states:?}"), || {
+            let node = self.record();
+            let is_there = states.iter().any(|state| node["provision_state"] == *state);
+            (is_there && node["reservation"].is_null()).then_some(node)
+        })
+    }
+
+    /// Sends a power request, and waits until the record has this state.
+    fn switch(&self, target: &str, state: &str) {
+        self.must("PUT", "/states/power", &json!({ "target": target }));
+        eventually(target, || {
+            let node = self.record();
+            (node["power_state"] == state && node["target_power_state"].is_null()).then_some(())
+        });
+    }
+
+    fn break_lock(&self) {
+        let path = format!("/admin/v1/nodes/{}/lock/break", self.name);
+        exchange(
+            self.dev.admin(1),
+            "POST",
+            &path,
+            r#"{"reason": "too slow"}"#,
+        )
+        .expect("a lock");
+    }
+
+    /// The entries of the `journal` or the `activity` of the machine that have this key.
+    fn entries(&self, list: &str, key: &str) -> Vec<Value> {
+        let shown = get(
+            self.dev.control(),
+            &format!("/v1/machines/{}/{list}", self.name),
+        );
+        let entries = shown.expect("the simulator answers")["entries"].take();
+        let entries = entries.as_array().expect("a list").iter();
+        entries
+            .filter(|entry| !entry[key].is_null())
+            .cloned()
+            .collect()
+    }
+
+    /// The newest event of this kind.
+    fn last(&self, event: &str) -> Option<Value> {
+        let events = self.entries("activity", "event");
+        events.into_iter().rfind(|entry| entry["event"] == event)
+    }
+
+    fn has_done(&self, event: &str, step: &str) -> bool {
+        let steps = self.entries("activity", "step");
+        steps
+            .iter()
+            .any(|entry| entry["event"] == event && entry["step"] == step)
+    }
+
+    /// Waits until the agent is in this step, and the node waits for it.
+    fn waits_in(&self, state: &str, step: &str) {
+        eventually(step, || self.has_done("step-started", step).then_some(()));
+        self.rests(&[state]);
+    }
+
+    fn is_on(&self) -> bool {
+        self.dev.machine(self.name)["power"] == "on"
+    }
+
+    fn runs_from_its_disk(&self) {
+        eventually("a boot from the disk", || {
+            (self.last("boot")?["device"] == "disk" && self.is_on()).then_some(())
+        });
+    }
+
+    fn press_the_button(&self) {
+        let state = json!({"state": if self.is_on() { "off" } else { "on" }});
+        let path = format!("/v1/machines/{}/power", self.name);
+        exchange(self.dev.control(), "PUT", &path, &state.to_string()).expect("a button");
+    }
+
+    /// Lets power sync correct this machine twice, so that it has also looked at all others.
+    fn await_power_sync(&self) {
+        let was_on = self.is_on();
+        for _ in 0..2 {
+            self.press_the_button();
+            eventually("power sync", || (self.is_on() == was_on).then_some(()));
+            self.reaches("available");
+        }
+    }
+
+    /// Whether baton accepts a heartbeat of the last agent.
+    fn has_valid_token(&self) -> bool {
+        let agent = self.last("agent-started").expect("an agent");
+        let heartbeat = json!({
+            "callback_url": agent["url"], "agent_token": agent["token"], "agent_version": "13.0.0",
+        });
+        let path = format!(
+            "/v1/heartbeat/{}",
+            self.record()["uuid"].as_str().expect("a UUID")
+        );
+        exchange(self.dev.api(1) + 3, "POST", &path, &heartbeat.to_string()).is_some()
+    }
+}
+
+#[test]
+fn a_broken_lock_leaves_a_machine_alone_whose_firmware_is_written() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path(), SHORT, false);
+    let [other, node] = Node::both(&dev);
+    node.go("manage", "manageable");
+    node.switch("power on", "power on");
+    node.run(
+        "clean",
+        json!([update(&dev, &["bios"], &format!("takes_ms={ENDLESS}"))]),
+    );
+    eventually("the job", || node.last("job-running"));
+    let commands = node.entries("journal", "command");
+    node.break_lock();
+    assert_eq!(node.reaches("clean failed")["maintenance"], true);
+    node.press_the_button();
+    other.await_power_sync();
+    assert_eq!(node.entries("journal", "command"), commands);
+    dev.stop();
+}
+
+#[test]
+fn a_broken_lock_fails_a_deployment_that_waits_for_its_agent() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path(), ENDLESS, false);
+    let [_, node] = Node::both(&dev);
+    node.provision("active");
+    node.waits_in("wait call-back", "write_image");
+    assert!(node.has_valid_token());
+    node.break_lock();
+    let failed = node.record();
+    assert_eq!(failed["provision_state"], "deploy failed");
+    assert!(
+        failed["last_error"].to_string().contains("too slow"),
+        "{failed}"
+    );
+    assert!(!node.has_valid_token());
+    let inserted = node.last("medium-inserted").expect("a medium")["seq"].as_u64();
+    eventually("the medium to be ejected", || {
+        (node.last("medium-ejected")?["seq"].as_u64() > inserted).then_some(())
+    });
+    dev.stop();
+}
+
+#[test]
+fn fast_track_does_not_skip_automated_cleaning_after_a_manual_one() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path(), SHORT, true);
+    for node in Node::both(&dev) {
+        node.go("manage", "manageable");
+        node.set("/automated_clean", true.into());
+        node.run("clean", steps("deploy", "burnin_cpu"));
+        node.reaches("manageable");
+        node.go("provide", "available");
+        assert!(
+            node.has_done("step-finished", "erase_devices"),
+            "{}",
+            node.name
+        );
+        assert_eq!(
+            node.entries("activity", "device").len(),
+            1,
+            "it boots only once"
+        );
+    }
+    dev.stop();
+}
+
+#[test]
+fn a_machine_with_disable_power_off_goes_through_all_flows_and_is_never_off() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path(), SHORT, false);
+    for node in Node::both(&dev) {
+        node.go("manage", "manageable");
+        node.switch("power on", "power on");
+        node.set("/disable_power_off", true.into());
+        node.set("/automated_clean", true.into());
+        node.set("/inspect_interface", "agent".into());
+        assert_eq!(
+            node.go("inspect", "manageable")["properties"]["memory_mb"],
+            16384
+        );
+        node.run("clean", steps("power", "reboot"));
+        node.reaches("manageable");
+        node.go("provide", "available");
+        node.set_image();
+        node.go("active", "active");
+        assert!(node.has_done("step-finished", "write_image"));
+        node.runs_from_its_disk();
+        node.run("service", steps("deploy", "burnin_cpu"));
+        node.reaches("active");
+        node.runs_from_its_disk();
+        node.go("deleted", "available");
+        assert_eq!(
+            node.last("step-finished").expect("a step")["step"],
+            "erase_devices"
+        );
+        node.go("manage", "manageable");
+        // Whether this step is refused or fails, it must not be carried out.
+        let off = json!({"target": "clean", "clean_steps": steps("power", "power_off")});
+        node.send("PUT", "/states/provision", &off);
+        node.rests(&["manageable", "clean failed"]);
+        let edges = node.entries("journal", "edge");
+        assert!(
+            edges.iter().all(|entry| entry["edge"] != "off"),
+            "{edges:?}"
+        );
+    }
+    dev.stop();
+}
+
+#[test]
+fn an_aborted_service_returns_the_machine_to_its_instance() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path(), ENDLESS, false);
+    for node in Node::both(&dev) {
+        node.go("manage", "manageable");
+        node.switch("power on", "power on");
+        node.go("adopt", "active");
+        node.run("service", steps("deploy", "burnin_cpu"));
+        node.waits_in("service wait", "burnin_cpu");
+        node.provision("abort");
+        if node.rests(&["service failed", "active"])["provision_state"] != "active" {
+            node.must("DELETE", "/maintenance", &Value::Null);
+            node.provision("abort");
+        }
+        node.reaches("active");
+        node.runs_from_its_disk();
+        assert!(!node.has_valid_token());
+    }
+    dev.stop();
+}
+
+#[test]
+fn a_node_that_waits_for_its_agent_obeys_its_operator() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path(), ENDLESS, false);
+    let [other, node] = Node::both(&dev);
+    node.set("/network_interface", "flat".into());
+    let vif = "0b5a6f0e-5c1d-4c55-9d0b-2f6f3c1e7a11";
+    node.must("POST", "/vifs", &json!({ "id": vif }));
+    node.provision("active");
+    node.waits_in("wait call-back", "write_image");
+
+    node.must("DELETE", &format!("/vifs/{vif}"), &Value::Null);
+    assert_eq!(node.must("GET", "/vifs", &Value::Null)["vifs"], json!([]));
+
+    let boot = node.last("boot");
+    node.switch("rebooting", "power on");
+    eventually("another boot", || (node.last("boot") != boot).then_some(()));
+
+    node.rests(&["wait call-back"]);
+    node.switch("power off", "power off");
+    let edges = node.entries("journal", "edge");
+    other.await_power_sync();
+    assert!(!node.is_on());
+    assert_eq!(node.entries("journal", "edge"), edges, "it stays off");
+
+    assert_eq!(
+        node.send("DELETE", "", &Value::Null),
+        None,
+        "only in maintenance"
+    );
+    node.must("PUT", "/maintenance", &json!({"reason": "broken"}));
+    node.must("DELETE", "", &Value::Null);
+    assert!(!dev.nodes(1).contains_key(node.name));
+    dev.stop();
+}
