@@ -115,18 +115,22 @@ pub fn mask_text(text: &str) -> Option<String> {
     let mut found = false;
     while let Some(at) = rest.find('=') {
         let (head, tail) = rest.split_at(at);
-        let start = head
-            .rfind(|c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == '-'))
-            .map_or(0, |i| i + 1);
+        let is_in_key = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
+        let key = head.rsplit(|c| !is_in_key(c)).next().unwrap_or_default();
         let tail = tail.strip_prefix('=').unwrap_or(tail);
         masked.push_str(head);
         masked.push('=');
-        if head.get(start..).is_some_and(is_secret_key) {
-            let end =
-                tail.find(|c: char| c.is_whitespace() || matches!(c, '&' | ',' | ';' | '\'' | '"'));
+        if is_secret_key(key) {
+            let quote = tail.chars().next().filter(|c| matches!(c, '\'' | '"'));
+            let value = quote.and_then(|it| tail.strip_prefix(it)).unwrap_or(tail);
+            let end = value.find(|c: char| match quote {
+                Some(quote) => c == quote,
+                None => c.is_whitespace() || matches!(c, '&' | ',' | ';' | '\'' | '"'),
+            });
+            masked.extend(quote);
             masked.push_str(MASK);
             found = true;
-            rest = end.and_then(|end| tail.get(end..)).unwrap_or("");
+            rest = end.and_then(|end| value.get(end..)).unwrap_or("");
         } else {
             rest = tail;
         }
@@ -170,3 +174,6 @@ mod tests {
         assert_eq!(mask_text("=="), None);
     }
 }
+
+#[cfg(test)]
+mod properties;

@@ -36,8 +36,9 @@ pub(super) fn fill(
 /// Fills the places behind the host of a URL. What is inserted is percent-encoded, so it adds no parameter and no part to the path.
 pub(super) fn fill_url(url: &str, view: &Map<String, Value>) -> Result<String, String> {
     let filled = fill_text(url, view, &Cell::new(INSERTED_BYTES_MAX), |shown| {
+        let is_dot_segment = shown == "." || shown == "..";
         let encoded = shown.bytes().map(|byte| {
-            if byte.is_ascii_alphanumeric() || (b"-_.".contains(&byte) && shown != "..") {
+            if byte.is_ascii_alphanumeric() || (b"-_.".contains(&byte) && !is_dot_segment) {
                 char::from(byte).to_string()
             } else {
                 format!("%{byte:02X}")
@@ -109,3 +110,6 @@ fn find<'a>(place: &str, view: &'a Map<String, Value>) -> Option<&'a Value> {
         _ => value.get(part),
     })
 }
+
+#[cfg(test)]
+mod properties;

@@ -366,3 +366,6 @@ impl Layout {
         )
     }
 }
+
+#[cfg(test)]
+mod properties;
