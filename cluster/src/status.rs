@@ -3,6 +3,7 @@
 use crate::handle::Cluster;
 use crate::raft::types::RaftId;
 use baton_model::ids::{ConductorId, LogIndex};
+use baton_model::level::LEVEL;
 use baton_model::port::cluster::{
     ClusterReport, ClusterStatus, Intruder, MemberReport, MemberRole,
 };
@@ -101,6 +102,12 @@ impl ClusterStatus for Cluster {
                     role: role(*id),
                     matched: matched(*id),
                     heard_ms: heard_ms(*id),
+                    feature_level: if *id == metrics.id {
+                        Some(LEVEL)
+                    } else {
+                        // What a follower once heard of another may be from before an upgrade.
+                        self.inner().answers.lives.level(*id).filter(|_| tells(*id))
+                    },
                 })
                 .collect(),
             disk_bytes: Some(self.store().disk_bytes()),

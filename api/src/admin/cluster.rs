@@ -6,7 +6,6 @@ use super::trouble::bad_health;
 use crate::http::reply::Reply;
 use axum::extract::State;
 use baton_model::ids::ConductorId;
-use baton_model::level::LEVEL;
 use baton_model::state::{ConductorStatus, StateView};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -62,7 +61,7 @@ pub(super) async fn members(State(admin): State<Arc<Admin>>) -> Reply {
                 "rack": conductor.map(|conductor| &conductor.rack),
                 "drivers": conductor.map(|conductor| &conductor.drivers),
                 "version": conductor.map(|conductor| &conductor.version),
-                "feature_level": (id == report.me).then_some(LEVEL),
+                "feature_level": member.and_then(|member| member.feature_level),
                 "page": conductor.map(|conductor| &conductor.page),
                 "matched": member.and_then(|member| member.matched),
                 "behind": behind,

@@ -141,6 +141,7 @@ impl ClusterStatus for Alone {
                 role: MemberRole::Leader,
                 matched: Some(LogIndex(10)),
                 heard_ms: None,
+                feature_level: Some(baton_model::level::LEVEL),
             }],
             disk_bytes: Some(4096),
             intruder: None,

@@ -82,6 +82,9 @@ pub struct MemberReport {
     pub matched: Option<LogIndex>,
     /// Milliseconds since it was last heard of. The leader hears everybody all the time, the others hear mostly the leader.
     pub heard_ms: Option<u64>,
+    /// The feature level of its version, if it was ever heard. The leader hears all members.
+    #[serde(skip)]
+    pub feature_level: Option<u32>,
 }
 
 /// The cluster as one member sees it; for operators, never for decisions.
