@@ -61,7 +61,7 @@ impl PowerReporter {
                 freshness,
                 pool: stats.into(),
             }),
-            Err(error) => Err(format!("its sync pool gave no answer: {error}").into()),
+            Err(error) => Err(format!("its sync pool did not respond: {error}").into()),
         }
     }
 

@@ -350,7 +350,7 @@ impl Conductor {
             };
             if tokio::time::timeout(EVENTS_WITHIN, idle).await.is_err() {
                 tracing::warn!(
-                    "Nova has not responded yet; the next owners will send the events again"
+                    "Nova has not responded yet; the next conductors will send the events again"
                 );
             }
         })

@@ -226,7 +226,7 @@ mod tests {
             "lock": {"purpose": "node deployment", "action": "deploy", "age_ms": 192_000, "request_id": "req-1"},
             "live": {
                 "waiting_for": "the machine to boot the ramdisk", "confirmed_age_ms": 3000,
-                "timeline": [{"at": "12:00", "what": "told the BMC: power on"}],
+                "timeline": [{"at": "12:00", "what": "sent to the BMC: power on"}],
             },
         });
         let text = node(&known, &[]);

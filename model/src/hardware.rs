@@ -260,7 +260,7 @@ impl Enabled {
         for name in unknown {
             let types: Vec<&str> = HARDWARE_TYPES.iter().map(|kind| kind.name).collect();
             let text = format!(
-                "names \"{name}\", which is no hardware type{}; there are {}",
+                "names \"{name}\", which is not a hardware type{}; there are {}",
                 instead(general_type(name)),
                 types.join(", ")
             );
@@ -275,7 +275,7 @@ impl Enabled {
             for name in names.iter().filter(|name| !is_supported(name)) {
                 let slot_name = slot.as_str();
                 let text = format!(
-                    "names \"{name}\", which is no {slot_name} interface{}",
+                    "names \"{name}\", which is not a {slot_name} interface{}",
                     instead(general_interface(*slot, name))
                 );
                 found.push((format!("enabled_{slot_name}_interfaces"), text));
@@ -446,7 +446,7 @@ pub fn bmc_target(node: &NodeRecord) -> Result<BmcTarget, DriverInfoError> {
         "redfish" => redfish::parse(node.id, &node.driver_info.to_map())
             .map(|target| BmcTarget::Redfish(Arc::new(target))),
         other => Err(DriverInfoError::Unsupported(format!(
-            "The power interface '{other}' of node {} has no BMC that baton could ask. Set power_interface to one of \
+            "The power interface '{other}' of node {} has no BMC. Set power_interface to one of \
              ipmitool, redfish or fake.",
             node.id
         ))),

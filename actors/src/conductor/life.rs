@@ -36,7 +36,7 @@ impl ConductorActor {
                     actor.announce(ctx);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "could not get a session number; retrying");
+                    tracing::warn!(%error, "could not get an incarnation number; retrying");
                     ctx.run_later(BEGIN_AGAIN, |actor, ctx| actor.begin_life(ctx));
                 }
             });

@@ -262,7 +262,7 @@ impl ConductorActor {
         if let Some(bar) = barred.and_then(|record| Bar::of(&record, self.shared.prefix))
             && self.shared.pool.try_send(bar).is_err()
         {
-            tracing::debug!(%node, "could not tell the sync pool about a login that another conductor reported as \
+            tracing::debug!(%node, "could not notify the sync pool of a login that another conductor reported as \
                 refused: queue full");
         }
         // A node that was deleted and created again has a new machine, and its revisions begin anew.

@@ -184,7 +184,7 @@ impl Line {
             }
             if !state.is_enabled || state.problem.is_some() {
                 return Some(Err(conflict(
-                    "Nothing was typed: there is no session with the BMC.",
+                    "The input was not sent: there is no session with the BMC.",
                 )));
             }
             (state.keys.len() + keys.len() <= KEYS_MAX).then(|| {
@@ -208,7 +208,7 @@ impl Line {
     ) -> Result<ConsoleAnswer, NodeError> {
         if !self.state().is_enabled {
             return Err(conflict(
-                "The conductor of this node has no room for another console; see `[console] consoles_max`.",
+                "The conductor of this node has reached its limit of consoles; see `[console] consoles_max`.",
             ));
         }
         if !self.state().is_fetched {
@@ -241,13 +241,15 @@ impl Line {
                 self.history(|history| ConsoleAnswer::Search(history.search(&words)))
             }
             ConsoleRequest::Type { stream, .. } if stream != self.stream => Err(conflict(
-                "Nothing was typed: the console has started again since it was read.",
+                "The input was not sent: the console was restarted since it was read.",
             )),
             ConsoleRequest::Type { keys, .. } => {
                 let _place = self.admit()?;
                 let pressed = timeout(WAIT, self.press(&keys, Some(&id))).await;
                 pressed.map_err(|_| {
-                    conflict("Nothing was typed: the BMC has not taken the earlier keys yet.")
+                    conflict(
+                        "The input was not sent: the BMC has not accepted the earlier input yet.",
+                    )
                 })??;
                 Ok(ConsoleAnswer::Type)
             }

@@ -249,7 +249,7 @@ impl NodeActor {
         if let Some(bar) = Bar::of(self.core.record(), self.shared.prefix)
             && self.shared.pool.try_send(bar).is_err()
         {
-            tracing::warn!(node = %self.id, "could not tell the sync pool about a refused login: queue full");
+            tracing::warn!(node = %self.id, "could not notify the sync pool of a refused login: queue full");
         }
     }
 
@@ -291,7 +291,7 @@ impl NodeActor {
             })
             .is_err()
         {
-            tracing::warn!(node = %self.id, "could not tell the sync pool about changed credentials: queue full");
+            tracing::warn!(node = %self.id, "could not notify the sync pool of changed credentials: queue full");
         }
     }
 
@@ -364,7 +364,7 @@ impl NodeActor {
                 tracing::warn!(%node, error = &**error, "the work failed")
             }
             Note::GoneWithout { command, error } => {
-                tracing::warn!(%node, command, error = &**error, "the BMC refused a command that the work does not depend on");
+                tracing::warn!(%node, command, error = &**error, "the BMC refused an optional command");
             }
             Note::Moved { from, event, to } => {
                 let event = event.map(Verb::as_str);

@@ -162,7 +162,7 @@ impl NotifierActor {
             let result = flatten(request.await, request_max);
             if home.send(Answered { id, result }).await.is_err() {
                 tracing::debug!(
-                    "the notifier has stopped; the next owners will send its events again"
+                    "the notifier has stopped; the next conductors will send its events again"
                 );
             }
         }));

@@ -166,7 +166,7 @@ async fn operators_see_what_was_told_what_waits_and_what_is_dead_and_decide_abou
     };
     give_up();
     let dead = get("/admin/v1/compute/dead").await;
-    let reason = "the compute service knows no such server (404)";
+    let reason = "the compute service did not find the server (404)";
     assert_eq!(dead["events"][0]["status_reason"], reason);
     let post = async |what: &str, body: Value| {
         let path = format!("/admin/v1/compute/dead/{what}");

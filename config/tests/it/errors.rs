@@ -161,7 +161,7 @@ fn contradictions_point_to_the_option_that_was_set() {
     assert_eq!(
         problems("[DEFAULT]\nenabled_hardware_types = [\"ipmi\", \"ilo5\"]\n"),
         [
-            "baton.toml:2: `DEFAULT.enabled_hardware_types` names \"ilo5\", which is no hardware type; `redfish` serves the same machines; there are fake-hardware, idrac, intel-ipmi, ipmi, manual-management, redfish"
+            "baton.toml:2: `DEFAULT.enabled_hardware_types` names \"ilo5\", which is not a hardware type; `redfish` serves the same machines; there are fake-hardware, idrac, intel-ipmi, ipmi, manual-management, redfish"
         ]
     );
     assert_eq!(

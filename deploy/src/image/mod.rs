@@ -260,7 +260,7 @@ impl Images {
     ) -> Result<glance::Found, ImageError> {
         let glance = self.glance.as_ref().ok_or_else(|| ImageError::Glance {
             image: image.to_string().into(),
-            reason: "baton has no login there; set [glance]".into(),
+            reason: "baton has no credentials for it; set [glance]".into(),
         })?;
         glance.find(image, tenant).await
     }

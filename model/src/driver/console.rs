@@ -22,7 +22,7 @@ const TEXT_MAX: usize = 255;
 pub const SSH_PROPERTIES: &[(&str, &str)] = &[
     (
         "redfish_ssh_command",
-        "Command of the BMC that opens the serial console; empty if the port leads straight to it. Optional.",
+        "Command of the BMC that opens the serial console; empty if the port connects directly to it. Optional.",
     ),
     (
         "redfish_ssh_host_key",

@@ -124,7 +124,7 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
         ),
         (
             "ipmi_cipher_suite",
-            "RMCP+ cipher suite, 3 or 17. Left out, baton finds the best one that the BMC offers and remembers it. \
+            "RMCP+ cipher suite, 3 or 17. If unset, baton negotiates and caches it. \
              Optional.",
         ),
         (
@@ -134,7 +134,7 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
         ),
         (
             "ipmi_force_boot_device",
-            "Whether to set the remembered boot device again before each power on. Optional, defaults to false.",
+            "Whether to set the stored boot device again before each power on. Optional, defaults to false.",
         ),
         (
             "ipmi_hex_kg_key",
@@ -434,7 +434,7 @@ fn parse_cipher_suite(
         (IpmiProtocol::V2_0, 3) => Ok(Some(CipherSuite::Three)),
         (IpmiProtocol::V2_0, 17) => Ok(Some(CipherSuite::Seventeen)),
         (IpmiProtocol::V2_0, other) => Err(DriverInfoError::Unsupported(format!(
-            "Cipher suite {other} is not supported: baton speaks 3 (SHA1) and 17 (SHA256), both \
+            "Cipher suite {other} is not supported: baton supports 3 (SHA1) and 17 (SHA256), both \
              with encryption. Set ipmi_cipher_suite to one of them, or remove it to let baton \
              choose."
         ))),

@@ -87,7 +87,7 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
         ),
         (
             "redfish_auth_type",
-            "How to log in: \"basic\", \"session\", or \"auto\" for a session where the BMC offers one and basic \
+            "Authentication method: \"basic\", \"session\", or \"auto\" for a session where the BMC offers one and basic \
              otherwise. Optional.",
         ),
         ("redfish_password", "Password of the BMC user. Optional."),

@@ -107,12 +107,12 @@ fn each_name_of_a_maker_is_told_with_what_serves_the_same_machines() {
             (
                 "enabled_hardware_types",
                 &*format!(
-                    "names \"ilo5\", which is no hardware type; `redfish` serves the same machines; {types}"
+                    "names \"ilo5\", which is not a hardware type; `redfish` serves the same machines; {types}"
                 )
             ),
             (
                 "enabled_hardware_types",
-                &*format!("names \"tape\", which is no hardware type; {types}")
+                &*format!("names \"tape\", which is not a hardware type; {types}")
             ),
             (
                 "enabled_boot_interfaces",

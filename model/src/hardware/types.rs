@@ -255,7 +255,7 @@ pub(super) fn properties_of(
 
 const BOOT_DEVICE: &[(&str, &str)] = &[(
     "force_persistent_boot_device",
-    "Which boot devices baton sets for more than one boot: all (Always), none (Never), or that of the instance (Default). Optional.",
+    "Which boot devices baton sets persistently: all (Always), none (Never), or that of the instance (Default). Optional.",
 )];
 
 const ISO: &[(&str, &str)] = &[
@@ -302,5 +302,5 @@ const FAKE_VENDOR: &[(&str, &str)] = &[
 
 const FAKE_ANY: &[(&str, &str)] = &[(
     super::fake::FAILURES,
-    "What the fake interfaces are to fail at, a list such as power, inspect, tear_down, rescue, deploy.deploy. Optional.",
+    "Operations that the fake interfaces fail, such as power, inspect, tear_down, rescue, deploy.deploy. Optional.",
 )];

@@ -106,7 +106,7 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
         (Some(first), true) => match Iscsi::read(first.properties.expose()) {
             Ok(_) => return Ok(()),
             Err(why) if &*node.interfaces.storage == "cinder" => {
-                format!("{why}, and baton has no login in [cinder]")
+                format!("{why}, and baton has no credentials in [cinder]")
             }
             Err(why) => why,
         },

@@ -101,8 +101,10 @@ pub enum DeadReason {
 impl fmt::Display for DeadReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Code(400) => f.write_str("the compute service calls the event malformed (400)"),
-            Self::Code(404) => f.write_str("the compute service knows no such server (404)"),
+            Self::Code(400) => {
+                f.write_str("the compute service rejected the event as malformed (400)")
+            }
+            Self::Code(404) => f.write_str("the compute service did not find the server (404)"),
             Self::Code(422) => f.write_str("the server is on no host of the compute service (422)"),
             Self::Code(code) => write!(f, "the compute service failed on this event ({code})"),
             Self::NoRoom => write!(f, "{WAITING_MAX} events were waiting already"),

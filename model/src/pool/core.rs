@@ -417,7 +417,7 @@ impl<T> SyncPool<T> {
             Some(_) | None if now >= self.start_by(job) => Err(PoolRefusal::Late {
                 operation: job.call.operation(),
                 waited: Duration::ZERO,
-                reason: "its deadline was too near when it came",
+                reason: "too little time was left before its deadline",
             }),
             Some(_) | None => Ok(()),
         }

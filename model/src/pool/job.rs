@@ -124,7 +124,7 @@ pub enum PoolRefusal {
         retry_in: Duration,
     },
     /// The job's deadline came before its turn.
-    #[error("`{operation}` waited {} ms for its turn and then had no time left: {reason}", waited.as_millis())]
+    #[error("`{operation}` timed out after {} ms in the queue: {reason}", waited.as_millis())]
     Late {
         /// What was to be done.
         operation: &'static str,
@@ -134,9 +134,7 @@ pub enum PoolRefusal {
         reason: &'static str,
     },
     /// Too many jobs wait, at this BMC or in all.
-    #[error(
-        "`{operation}` was not queued: {waiting} jobs wait {scope}, the most that baton lets wait"
-    )]
+    #[error("`{operation}` was not queued: {waiting} jobs wait {scope}, which is the queue limit")]
     PoolFull {
         /// What was to be done.
         operation: &'static str,
@@ -146,13 +144,13 @@ pub enum PoolRefusal {
         scope: &'static str,
     },
     /// The conductor may not write to this node (any more): its session ended or the node's tenure moved on.
-    #[error("`{operation}` was held back: this conductor's lease on the node is over")]
+    #[error("`{operation}` was not sent: this conductor's lease has expired")]
     LeaseOver {
         /// What was to be done.
         operation: &'static str,
     },
     /// The node was deleted or has moved to another BMC.
-    #[error("`{operation}` was dropped: the node has left this BMC")]
+    #[error("`{operation}` was dropped: the node no longer uses this BMC")]
     Forgotten {
         /// What was to be done.
         operation: &'static str,

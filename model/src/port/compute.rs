@@ -19,7 +19,7 @@ pub struct PowerUpdate {
 }
 
 /// What the compute service said to one event of a batch, with its codes: 200 it took it, 400 the event is wrong, 404 it
-/// knows no such server, 422 the server is on no host. A batch that it took whole has a 200 for each.
+/// did not find the server, 422 the server is on no host. A batch that it took whole has a 200 for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ItemResult(pub u16);
 
@@ -33,7 +33,7 @@ pub enum ServerPower {
         /// A task state is set.
         busy: bool,
     },
-    /// It knows no such server.
+    /// It did not find the server.
     Gone,
 }
 

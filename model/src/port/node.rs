@@ -124,7 +124,7 @@ pub enum NodeError {
     #[error(transparent)]
     Refused(#[from] Refused),
     /// This conductor does not own the node (any more); ask this one, if it is known.
-    #[error("the node is owned by another conductor")]
+    #[error("the node is managed by another conductor")]
     NotOwner(Option<ConductorId>),
     /// Nobody can take it now; come back. 503 with `Retry-After`.
     #[error("{reason}")]

@@ -193,9 +193,9 @@ impl<T> SyncPool<T> {
         let key = entry.job.endpoint.bmc;
         let state = self.bmcs.get(&key);
         let reason = match state {
-            Some(state) if state.flying.is_some() => "another conversation with this BMC took long",
-            Some(state) if state.hold.is_some() => "the BMC is left alone for a while",
-            Some(_) | None => "other BMCs were first and the limits were reached",
+            Some(state) if state.flying.is_some() => "another call to this BMC was slow",
+            Some(state) if state.hold.is_some() => "the circuit breaker of the BMC is open",
+            Some(_) | None => "the concurrency limit was reached",
         };
         let refusal = PoolRefusal::Late {
             operation: entry.job.call.operation(),

@@ -130,8 +130,8 @@ fn a_job_whose_time_ran_out_says_what_it_waited_for() {
     let due = rig.pool.wake_at().expect("the deadline");
     rig.pass(due.since(START));
     let refusal = rig.rejected().pop().expect("a refusal");
-    let text = "`power status` waited 750 ms for its turn and then had no time left: \
-                another conversation with this BMC took long";
+    let text = "`power status` timed out after 750 ms in the queue: \
+                another call to this BMC was slow";
     assert_eq!(refusal.to_string(), text);
     rig.end(first, Outcome::Answered);
     assert_eq!(rig.started(), []);
