@@ -8,7 +8,6 @@ use crate::conductor::Registry;
 use crate::node::effects::{READ_PATIENCE, WALK_PATIENCE};
 use baton_model::ids::{ConductorId, NodeId, RequestId, Revision};
 use baton_model::node::edit::Refused;
-use baton_model::node::provision::Verb;
 use baton_model::port::BoxFuture;
 use baton_model::port::node::{NodeAnswer, NodeError, NodeGateway, NodeRequest};
 use baton_model::port::peer::{CallError, Forwarded, Peers};
@@ -96,10 +95,11 @@ impl Router {
         let record = record.ok_or_else(|| Refused::no_such_node(request.node))?;
         let concerns_work = match &request.request {
             NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) | NodeRequest::Inspect => true,
-            // They end a wait.
-            NodeRequest::Provision { verb, .. } => {
-                matches!(verb, Verb::Abort | Verb::Delete) && record.provision_state.is_waiting()
-            }
+            // Waiting work releases its lock for them.
+            NodeRequest::Provision { .. }
+            | NodeRequest::Power { .. }
+            | NodeRequest::Command(_)
+            | NodeRequest::Connect(_) => record.waits_with_lock(),
             _ => false,
         };
         let intent = record.intent.as_ref().filter(|_| concerns_work);
@@ -130,7 +130,7 @@ impl Router {
             }
             Err(CallError::Unknown { reason }) => Err(NodeError::Unavailable {
                 reason: format!(
-                    "conductor {owner} did not say whether it took the request: {reason}"
+                    "conductor {owner} did not confirm that it accepted the request: {reason}"
                 )
                 .into(),
                 retry_after_s: 1,
@@ -196,7 +196,8 @@ impl NodeGateway for Router {
                     }
                     Err(NodeError::NotOwner(_)) => {
                         return Err(NodeError::Unavailable {
-                            reason: format!("no conductor owns node {node} at the moment").into(),
+                            reason: format!("no conductor manages node {node} at the moment")
+                                .into(),
                             retry_after_s: 1,
                         });
                     }

@@ -236,7 +236,10 @@ impl NeutronClient {
         }
         if wish.leaves_all {
             for port in self.ports("binding:host_id", wish).await? {
-                if ![OWNER, SUBPORT].contains(&text(&port["device_owner"])) {
+                let mut wanted = wish.vifs.iter().filter(|vif| vif.is_wanted);
+                if ![OWNER, SUBPORT].contains(&text(&port["device_owner"]))
+                    && !wanted.any(|vif| port["id"] == *vif.id)
+                {
                     self.free(&port).await?;
                 }
             }

@@ -119,6 +119,7 @@ impl Config {
             networks: self.network_login().is_some() && self.deploy.listen.is_some(),
             volumes: self.volume_login().is_some() && self.deploy.listen.is_some(),
             unmanaged_boot: !self.inspector.require_managed_boot && self.deploy.listen.is_some(),
+            rewires_running: self.neutron.allow_disabling_power_off,
             switches: self.ironic_networking.switch_config_file.is_some()
                 && self.deploy.listen.is_some(),
         }

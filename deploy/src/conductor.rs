@@ -295,6 +295,13 @@ impl Inner {
                 self.done(node, &command).await?;
                 Ok(Answer::Done)
             }
+            AgentCall::LockDown => {
+                // It may be locked down already, and the reboot that follows ends it in any case.
+                if let Err(error) = self.done(node, &Command::Lockdown).await {
+                    tracing::warn!(node = %node.id, %error, "could not lock the deploy agent down");
+                }
+                Ok(Answer::Done)
+            }
             AgentCall::ListSteps(flow) => self.list(node, flow).await.map(Answer::Steps),
             AgentCall::RunStep {
                 flow,

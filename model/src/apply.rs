@@ -4,12 +4,15 @@
 
 use crate::command::{
     ActOnNode, BreakLock, Command, DiscoveredNode, EditNode, Fence, NodeChange, Proposal, Refusal,
-    Reply, Session,
+    Reply, Session, by,
 };
 use crate::console;
-use crate::ids::{ConductorId, Epoch, IntentId, NodeId, Position, Revision, WallMs};
+use crate::ids::{
+    ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, Position, Revision, WallMs,
+};
 use crate::json::Json;
 use crate::node::cleanup;
+use crate::node::early_end::{Cause, Means, end_early};
 use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable, clip};
 use crate::node::flash_guard;
 use crate::node::intent::Intent;
@@ -18,8 +21,9 @@ use crate::node::provision::{ProvisionState, Takeover, Verb};
 use crate::node::ramdisk;
 use crate::node::record::{NodeRecord, Onsets, PowerSource, REQUESTS_REMEMBERED};
 use crate::node::steps::{leave_steps, step_of};
+use crate::node::unfinished::Unfinished;
 use crate::object::Kind;
-use crate::object::rules::check_release;
+use crate::object::rules::{check_lock, check_release};
 use crate::outbox::EventStatus;
 use crate::state::{Change, ClusterState, ConductorStatus, OutboxEvent, Replied};
 #[cfg(feature = "next-version")]
@@ -199,7 +203,7 @@ impl Entry<'_> {
         if !edit.edits.iter().all(is_flag) {
             check_editable(&record).map_err(Refusal::Rule)?;
         }
-        let locked = record.intent.as_ref().map(|intent| intent.holder);
+        let locked = record.lock_against_edits(level).map(|intent| intent.holder);
         if let Some(holder) = locked.filter(|_| edit.needs_lock(&record, level)) {
             return Err(Refusal::Locked {
                 host: self.state.host_of(holder),
@@ -230,18 +234,8 @@ impl Entry<'_> {
 
     fn delete(&mut self, node: NodeId, available_too: bool) -> Result<Reply, Refusal> {
         let record = self.record(node)?;
-        let host = record
-            .intent
-            .as_ref()
-            .map(|intent| self.state.host_of(intent.holder))
-            .unwrap_or_default();
-        check_deletable(&record, available_too, &host).map_err(|refused| {
-            if record.is_locked() && refused == Refused::locked(node, &host) {
-                Refusal::Locked { host }
-            } else {
-                Refusal::Rule(refused)
-            }
-        })?;
+        check_deletable(&record, available_too).map_err(Refusal::Rule)?;
+        check_lock(self.state, &record)?;
         self.state.remove_node(node);
         self.touch(Change::Node(node));
         for (kind, id) in self.state.objects().all_of_node(node) {
@@ -256,46 +250,36 @@ impl Entry<'_> {
         })
     }
 
-    fn break_lock(&mut self, wish: BreakLock) -> Result<Reply, Refusal> {
-        let mut record = self.record(wish.node)?;
-        match &record.intent {
-            Some(intent) if intent.id == wish.intent => {}
-            Some(_) | None => {
-                return Err(Refusal::Moved {
-                    revision: record.revision,
-                });
-            }
-        }
-        let (host, purpose) = record
-            .intent
+    fn break_lock(&mut self, command: BreakLock) -> Result<Reply, Refusal> {
+        let mut record = self.record(command.node)?;
+        let revision = record.revision;
+        let is_current = command
+            .outcome
             .as_ref()
-            .map(|intent| (self.state.host_of(intent.holder), intent.kind.purpose()))
-            .unwrap_or_default();
-        if self.state.level() >= 2
-            && record.provision_state.is_working()
-            && cleanup::would_be_needed(&record)
-        {
-            record.driver_internal_info = cleanup::marked(&record.driver_internal_info, true);
-        }
+            .is_none_or(|(at, _)| *at == revision);
+        let needs_clean_up = self.state.level() >= 2 && cleanup::is_needed_at_level_2(&record);
+        let intent = record
+            .intent
+            .take_if(|held| is_current && held.id == command.intent);
+        let intent = intent.ok_or(Refusal::Moved { revision })?;
+        let holder = intent.holder_session();
+        let error = command.error(&self.state.host_of(intent.holder), &intent.kind);
         record.epoch = record.epoch.next();
-        if let Some(intent) = record.intent.take() {
-            end_power_request(&mut record, intent.holder, self.at);
-            if let Some(write) = intent.write {
-                record.unfenced = Some(write);
+        record.unfenced = intent.write.or(record.unfenced);
+        record.last_error = Some(clip(&error));
+        end_power_request(&mut record, intent.holder, self.at);
+        let changes = match command.outcome {
+            Some((_, changes)) => changes,
+            None if record.provision_state.is_working() => {
+                if needs_clean_up {
+                    let info = &mut record.driver_internal_info;
+                    *info = cleanup::marked(info, true);
+                }
+                vec![by(Verb::Fail)]
             }
-        }
-        record.last_error = Some(clip(&format!(
-            "An administrator broke the lock of {host} ({purpose}): {}",
-            wish.reason
-        )));
-        if record.provision_state.is_working()
-            && let Some(to) = record.provision_state.after(Verb::Fail)
-        {
-            move_to(&mut record, to, None, self.at);
-        }
-        record.updated_at = Some(self.at);
-        self.write_history(&record, &host, None);
-        Ok(self.put(record))
+            None => Vec::new(),
+        };
+        self.change_all(record, holder, changes)
     }
 
     // --- The owner's commands ---------------------------------------------------------------------
@@ -316,20 +300,30 @@ impl Entry<'_> {
             record.acted = Some(actor);
             record.epoch = record.epoch.next();
         }
+        self.change_all(record, act.fence.session, act.changes)
+    }
+
+    /// Makes all changes to a record in the name of `session`, or none.
+    fn change_all(
+        &mut self,
+        mut record: NodeRecord,
+        session: Session,
+        changes: Vec<NodeChange>,
+    ) -> Result<Reply, Refusal> {
         let mut events = Vec::new();
         let (mut findings, mut ports, mut summary) = (Vec::new(), Vec::new(), None);
         let mut port_edits = Vec::new();
         let mut registry = None;
-        let forgets_instance = act.changes.contains(&NodeChange::ForgetInstance);
+        let forgets_instance = changes.contains(&NodeChange::ForgetInstance);
         let next_intent = record.next_intent;
-        for change in act.changes {
+        for change in changes {
             match change {
                 NodeChange::Findings { kind, body } => findings.push((kind, body)),
                 NodeChange::BiosRegistry(found) => registry = Some(found),
                 NodeChange::Ports(found) => ports.extend(found),
                 NodeChange::PortEdits(edits) => port_edits.extend(edits),
                 NodeChange::Summary(text) => summary = Some(text),
-                change => self.change(&mut record, act.fence.session, change, &mut events)?,
+                change => self.change(&mut record, session, change, &mut events)?,
             }
         }
         if record.next_intent != next_intent && self.state.level() >= 2 {
@@ -351,7 +345,7 @@ impl Entry<'_> {
                 self.forget_volumes(record.id);
             }
         }
-        let host = self.state.host_of(act.fence.session.conductor);
+        let host = self.state.host_of(session.conductor);
         self.write_history(&record, &host, summary.as_deref());
         for event in events {
             self.announce(event, &record);
@@ -555,6 +549,7 @@ impl Entry<'_> {
                 }
             }
             NodeChange::LogAlarm(alarm) => record.log_alarm = Some(alarm),
+            NodeChange::Unfinished(left) => record.unfinished = left,
             NodeChange::UsesJobs => {}
             NodeChange::Fenced => record.unfenced = None,
             NodeChange::Asked { id, alone } => {
@@ -580,6 +575,7 @@ impl Entry<'_> {
 
     fn put(&mut self, mut record: NodeRecord) -> Reply {
         self.forget_report(&record);
+        record.unfinished.job &= record.maintenance;
         let old = self.state.node(record.id);
         if old.is_none_or(|old| may_be_repaired(old, &record)) {
             record.login_refused = None;
@@ -713,22 +709,39 @@ pub fn illegal(record: &NodeRecord, verb: Verb) -> Refused {
 /// Makes the node of a backup one of a new cluster. Nobody knows what has happened since the backup, so its work is not continued,
 /// and the machine's power state is read instead of being set to the old one.
 pub fn leave_backup(node: &mut NodeRecord) {
+    let state = node.provision_state;
+    if state.at_takeover() != Takeover::Keep {
+        let error = format!(
+            "The node was '{state}' when the backup was made that this cluster was restored from. Check the machine"
+        );
+        // These changes concern the record alone, so they need no cluster.
+        let entry = Entry {
+            state: &mut ClusterState::default(),
+            position: LogIndex(0).into(),
+            at: node.provision_updated_at.unwrap_or(node.created_at),
+            by: ConductorId(0),
+            changes: Vec::new(),
+            made: 0,
+        };
+        let nobody = Session {
+            conductor: entry.by,
+            incarnation: Incarnation(0),
+        };
+        for change in end_early(node, Cause::Restore, &error, Means::default()) {
+            let outcome = entry.change(node, nobody, change, &mut Vec::new());
+            debug_assert!(outcome.is_ok(), "every state with work can fail");
+        }
+        node.target_provision_state = None;
+    }
     let write = node.intent.take().and_then(|intent| intent.write);
     node.unfenced = write.or_else(|| node.unfenced.take());
     (node.power_state, node.target_power_state) = (None, None);
     node.power_source = None;
     node.driver_internal_info = cleanup::marked(&node.driver_internal_info, false);
-    let state = node.provision_state;
-    if let Some(failed) = state.after(Verb::Fail).or_else(|| state.after(Verb::Abort))
-        && state.at_takeover() != Takeover::Keep
-    {
-        leave_steps(node, failed);
-        (node.provision_state, node.target_provision_state) = (failed, None);
-        let text = format!(
-            "The node was '{state}' when the backup was made that this cluster was restored from. Check the machine"
-        );
-        node.last_error = Some(text.into());
-    }
+    node.unfinished = Unfinished {
+        job: node.unfinished.job,
+        ..Unfinished::default()
+    };
 }
 
 pub(crate) fn move_to(
@@ -738,6 +751,7 @@ pub(crate) fn move_to(
     at: WallMs,
 ) {
     leave_steps(record, to);
+    record.unfinished.enter(to);
     record.target_provision_state = if to.is_stable() {
         None
     } else {

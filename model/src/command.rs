@@ -14,11 +14,12 @@ use crate::level::NEXT;
 use crate::level::Since;
 use crate::machine::{BiosRegistry, BootMode, FoundPort, LogAlarm};
 use crate::node::edit::{NodeEdit, Refused};
-use crate::node::intent::{BmcWrite, Intent};
+use crate::node::intent::{BmcWrite, Intent, IntentKind};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::record::{Fault, NodeRecord, RefusedLogin};
 use crate::node::steps::Flow;
+use crate::node::unfinished::Unfinished;
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Told;
 use serde::{Deserialize, Serialize};
@@ -360,6 +361,14 @@ pub enum NodeChange {
     /// The BIOS settings have this registry. Its body may be left out if it is stored already.
     #[serde(serialize_with = "Since::<2>::variant")]
     BiosRegistry(BiosRegistry),
+    /// Replace what interrupted work has left to do.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Unfinished(Unfinished),
+}
+
+/// A move of the provision state to its default target.
+pub(crate) const fn by(verb: Verb) -> NodeChange {
+    NodeChange::Provision { verb, target: None }
 }
 
 /// Work of which only so much may go on at once in the whole cluster (Ironic's `ConcurrentActionLimit`).
@@ -465,6 +474,18 @@ pub struct BreakLock {
     pub intent: IntentId,
     /// Kept in `last_error`.
     pub reason: Box<str>,
+    /// The changes that end the work, and the revision for which the proposer has decided them; see
+    /// [`break_lock`](crate::node::early_end::break_lock). Without them, `apply` fails a working state.
+    #[serde(default, with = "Since::<3>")]
+    pub outcome: Option<(Revision, Vec<NodeChange>)>,
+}
+
+impl BreakLock {
+    /// The text for `last_error`, where `host` has held the lock for this work.
+    pub(crate) fn error(&self, host: &str, work: &IntentKind) -> String {
+        let (purpose, reason) = (work.purpose(), &self.reason);
+        format!("An administrator broke the lock of {host} ({purpose}): {reason}")
+    }
 }
 
 /// The result of one command.

@@ -7,11 +7,12 @@ use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use baton_model::command::{BreakLock, Command, Refusal, Reply as Applied};
+use baton_model::command::{Command, Refusal, Reply as Applied};
 use baton_model::ids::{IntentId, WallMs};
 use baton_model::node::intent::{Intent, IntentKind};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Flow, Progress};
+use baton_model::node::{early_end, jobs, unfinished};
 use baton_model::state::ClusterState;
 use bytes::Bytes;
 use serde::Deserialize;
@@ -20,9 +21,6 @@ use std::sync::Arc;
 
 /// Longest list of locks. A conductor works on some hundred nodes at once; more than this says nothing more.
 const LOCKS_MAX: usize = 1000;
-
-/// The feature level from which breaking the lock of a BMC job sets the node to maintenance.
-const MAINTENANCE_LEVEL: u32 = 3;
 
 /// The clean, deploy or service step that is running.
 struct RunningStep {
@@ -37,18 +35,15 @@ impl RunningStep {
         let progress = Progress::of(node, Flow::of(node.provision_state)?);
         let step = progress.running()?;
         let (interface, name) = (step["interface"].as_str(), step["step"].as_str()?);
-        let is_firmware_or_raid =
-            matches!(interface, Some("firmware" | "raid")) || name == "update_firmware";
         Some(Self {
             name: interface.map_or_else(|| name.to_owned(), |of| format!("{of}.{name}")),
-            // Steps of the deploy agent have the same names, but no jobs.
-            writes: is_firmware_or_raid && step.get("bmc_jobs").is_some(),
+            writes: jobs::may_be_running(node),
         })
     }
 
     /// What an operator must know who breaks the lock, in a cluster of this feature level.
     fn break_warning(&self, level: u32) -> Option<String> {
-        let maintenance = if level >= MAINTENANCE_LEVEL {
+        let maintenance = if level >= unfinished::LEVEL {
             "Breaking the lock sets the node to maintenance, and baton does not change the \
              machine's power state until you end the maintenance."
         } else {
@@ -126,6 +121,10 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
     Reply::of(&json!({"total": total, "locks": locks}))
 }
 
+/// How often a break is proposed. Work commits at most a few entries in a row before it waits for its
+/// machine.
+const ATTEMPTS_MAX: u32 = 16;
+
 /// The body of a break.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -159,27 +158,42 @@ pub(super) async fn break_lock(
         let text = format!("Node {} is not locked.", node.id);
         return Err(AdminError::new(StatusCode::CONFLICT, text));
     };
-    let level = admin.ports.state.read().level();
-    let warning = RunningStep::of(&node).and_then(|step| step.break_warning(level));
-    let command = Command::LockBreak(BreakLock {
-        node: node.id,
-        intent,
-        reason: request.reason.into(),
-    });
-    match admin.ports.proposer.propose(command).await? {
-        Applied::Done { epoch, .. } => Ok(Reply::of(
-            &json!({"node": node.id, "epoch": epoch, "warning": warning}),
-        )),
-        Applied::Refused(Refusal::Moved { .. }) => Err(AdminError::new(
-            StatusCode::CONFLICT,
-            format!(
+    // The outcome is decided for one revision of the record, and running work changes that.
+    for _ in 0..ATTEMPTS_MAX {
+        let decided = {
+            let state = admin.ports.state.read();
+            state.node(node.id).and_then(|now| {
+                let command = early_end::break_lock(&state, now, &request.reason)?;
+                let warning =
+                    RunningStep::of(now).and_then(|step| step.break_warning(state.level()));
+                (command.intent == intent).then_some((command, warning))
+            })
+        };
+        let Some((command, warning)) = decided else {
+            let text = format!(
                 "Node {} is not locked by intent {intent} any more.",
                 node.id
-            ),
-        )),
-        Applied::Refused(other) => {
-            let error = ApiError::refused(node.id, other);
-            Err(AdminError::new(error.status, error.text))
+            );
+            return Err(AdminError::new(StatusCode::CONFLICT, text));
+        };
+        match admin
+            .ports
+            .proposer
+            .propose(Command::LockBreak(command))
+            .await?
+        {
+            Applied::Done { epoch, .. } => {
+                return Ok(Reply::of(
+                    &json!({"node": node.id, "epoch": epoch, "warning": warning}),
+                ));
+            }
+            Applied::Refused(Refusal::Moved { .. }) => {}
+            Applied::Refused(other) => {
+                let error = ApiError::refused(node.id, other);
+                return Err(AdminError::new(error.status, error.text));
+            }
         }
     }
+    let text = format!("Node {} was modified concurrently; try again.", node.id);
+    Err(AdminError::new(StatusCode::CONFLICT, text))
 }

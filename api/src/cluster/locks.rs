@@ -85,7 +85,7 @@ impl Locks {
     fn held(&self, nodes: &[NodeId]) -> Option<Held> {
         let state = self.state.read();
         nodes.iter().find_map(|id| {
-            let intent = state.node(*id)?.intent.as_ref()?;
+            let intent = state.node(*id)?.lock_against_edits(state.level())?;
             Some(Held {
                 node: *id,
                 host: state.host_of(intent.holder),

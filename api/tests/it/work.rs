@@ -327,6 +327,7 @@ async fn edits_wait_for_the_lock_and_then_get_ironics_409() {
             node: id,
             intent,
             reason: "test".into(),
+            outcome: None,
         }));
     };
     let (answer, ()) = tokio::join!(world.patch("/v1/nodes/one", claim), release);

@@ -71,10 +71,12 @@ fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Card {
 /// The network for the ramdisk in this state, and its security groups. What a node names itself goes first.
 fn network_of(options: &NeutronSection, node: &NodeRecord) -> Option<(String, Vec<String>)> {
     use ProvisionState::{
-        CleanWait, Cleaning, InspectWait, Inspecting, RescueWait, Rescuing, ServiceWait, Servicing,
+        Available, CleanHold, CleanWait, Cleaning, InspectWait, Inspecting, Manageable, RescueWait,
+        Rescuing, ServiceHold, ServiceWait, Servicing,
     };
     let (key, network, groups) = match node.provision_state {
-        Cleaning | CleanWait => (
+        // With fast track, the agent of a free node runs on.
+        Cleaning | CleanWait | CleanHold | Manageable | Available => (
             "cleaning_network",
             &options.cleaning_network,
             &options.cleaning_network_security_groups,
@@ -89,7 +91,7 @@ fn network_of(options: &NeutronSection, node: &NodeRecord) -> Option<(String, Ve
             &options.rescuing_network,
             &options.rescuing_network_security_groups,
         ),
-        Servicing | ServiceWait => (
+        Servicing | ServiceWait | ServiceHold => (
             "servicing_network",
             &options.servicing_network,
             &options.servicing_network_security_groups,
@@ -146,7 +148,7 @@ impl Neutron {
         node: &NodeRecord,
         wanted: Network,
     ) -> Result<Connection, &'static str> {
-        use ProvisionState::{Deploying, RescueWait, Rescuing, WaitCallBack};
+        use ProvisionState::{DeployHold, Deploying, RescueWait, Rescuing, WaitCallBack};
         let is_flat = &*node.interfaces.network == "flat";
         let (has_instance, boots) = match wanted {
             Network::Instance => (true, boots_from_volume(node)),
@@ -155,7 +157,7 @@ impl Neutron {
                 is_flat
                     && matches!(
                         node.provision_state,
-                        Deploying | WaitCallBack | Rescuing | RescueWait
+                        Deploying | WaitCallBack | DeployHold | Rescuing | RescueWait
                     ),
                 BootWay::of(node) == Some(BootWay::Network),
             ),
@@ -200,10 +202,11 @@ impl Neutron {
             node: node.id,
             ramdisk,
             vifs: vifs.collect(),
-            leaves_all: wanted == Network::Nothing,
+            // A late request of a former conductor may have bound a port that is no VIF any more.
+            leaves_all: wanted == Network::Nothing || rewiring == Some(&Rewiring::CleanUp),
             boot: boots.then(|| self.boot(node)),
             // Only a machine that is about to start has to wait.
-            awaits_switch: awaits_switch && rewiring.is_none(),
+            awaits_switch: awaits_switch && (rewiring.is_none() || node.unfinished.power.is_some()),
         })
     }
 

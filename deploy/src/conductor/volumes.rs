@@ -23,6 +23,8 @@ pub(super) async fn connect(
         Network::Instance => targets.iter().map(|target| target.volume.clone()).collect(),
         // After a failed rebuild the former system may still write to them.
         Network::Nothing if node.provision_state != ProvisionState::DeployFailed => Vec::new(),
+        // A free node whose agent runs on (fast track) has no instance.
+        Network::Ramdisk if node.provision_state.is_stable() => Vec::new(),
         Network::Nothing | Network::Ramdisk => return Ok(()),
     };
     let connector = connector(&state.read(), node.id);

@@ -28,6 +28,8 @@ pub struct Provided {
     pub switches: bool,
     /// PXE servers of the site that boot the agent for an inspection.
     pub unmanaged_boot: bool,
+    /// Neutron may move a machine that is on to another network (`allow_disabling_power_off`).
+    pub rewires_running: bool,
 }
 
 impl Provided {
@@ -41,6 +43,13 @@ impl Provided {
     #[must_use]
     pub fn has_volumes(self, node: &NodeRecord) -> bool {
         self.volumes && &*node.interfaces.storage == "cinder"
+    }
+
+    /// Whether baton has the networks or the volumes of this machine changed.
+    #[must_use]
+    pub fn connects(self, node: &NodeRecord) -> bool {
+        let has_switch = self.switches && &*node.interfaces.network == "ironic-networking";
+        has_switch || self.has_networks(node) || self.has_volumes(node)
     }
 
     /// Whether machines can boot the deploy agent.
@@ -81,7 +90,7 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
     }
     if slot == Slot::Deploy && wants_secure_boot(node) && !switches_secure_boot(node) {
         let text = format!(
-            "The instance of node {} wants secure_boot, which the management interface '{}' cannot switch on.",
+            "The instance of node {} requests secure_boot, which the management interface '{}' cannot switch on.",
             node.id, node.interfaces.management
         );
         return Validation::Bad(text.into());
@@ -270,7 +279,7 @@ fn image(node: &NodeRecord, provided: Provided) -> Validation {
         None => "\"image_source\"",
         Some(source) if !provided.images && glance_id(source).is_some() => {
             let text = format!(
-                "image_source of node {} is the id of an image in Glance, and baton has no login there. Set [glance], or the URL \
+                "image_source of node {} is the id of an image in Glance, and baton has no credentials for it. Set [glance], or the URL \
                  of an image.",
                 node.id
             );

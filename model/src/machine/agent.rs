@@ -71,6 +71,10 @@ pub enum AgentCall {
     /// Send the request of an inspection rule. Unlike the others, it is done each time that it is asked for.
     #[serde(serialize_with = "Since::<2>::variant")]
     CallWeb(Box<WebCall>),
+    /// End the API of the agent, in a machine that is not switched off before it enters the networks
+    /// of its instance. An agent that is gone already is no error.
+    #[serde(serialize_with = "Since::<3>::unit_variant")]
+    LockDown,
 }
 
 /// A GET request that an inspection rule asks for. Its address and headers may be secret.
@@ -115,6 +119,7 @@ impl AgentCall {
             Self::Connect(_) => "connect to networks",
             Self::FindVif(_) => "look up a VIF",
             Self::PrepareFirmware(_) => "fetch and check firmware",
+            Self::LockDown => "lock the agent down",
             Self::CallWeb(_) => "api-call of an inspection rule",
         }
     }

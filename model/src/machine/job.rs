@@ -36,6 +36,19 @@ pub enum Job {
 }
 
 impl Job {
+    /// Whether it writes firmware or changes disks, so that a power change can do harm while it runs.
+    #[must_use]
+    pub const fn writes(&self) -> bool {
+        match self {
+            Self::Flash { .. }
+            | Self::FinishUpload(_)
+            | Self::CreateVolume(_)
+            | Self::DeleteVolume { .. }
+            | Self::ClearForeign(_) => true,
+            Self::RestartBmc | Self::ClearJobQueue | Self::ResetKeys | Self::ClearKeys => false,
+        }
+    }
+
     /// The words of errors and logs.
     #[must_use]
     pub const fn operation(&self) -> &'static str {

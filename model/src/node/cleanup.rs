@@ -1,42 +1,63 @@
 //! The mark of a node whose networks and volumes have to be cleaned up.
 //!
-//! Work ends early in many ways: an error, an abort, a broken lock, a takeover. Whichever it is, the entry that moves the node sets the
-//! mark. It stays until a conductor has done the work of `work/connect.rs`.
+//! The entry that ends work early sets it. It stays until `work/clean_up.rs` has succeeded.
 
 use super::provision::ProvisionState;
-use super::ramdisk::Ramdisk;
+use super::ramdisk::{self, Ramdisk};
 use super::record::NodeRecord;
+use crate::hardware::{PowerDriver, Provided};
 use crate::json::Json;
 
 /// The key in `driver_internal_info`.
 const PENDING: &str = "network_cleanup_pending";
 
-/// Whether the work on this node would leave something behind if it ended now. Work that has not touched the machine leaves a
-/// system alone that may still run there.
-pub(crate) fn would_be_needed(node: &NodeRecord) -> bool {
+fn has_commanded(node: &NodeRecord) -> bool {
+    let intent = node.intent.as_ref();
+    intent.is_some_and(|intent| intent.write.is_some())
+}
+
+/// Whether the work on this node may have changed its machine. Work that has not leaves a system
+/// alone that may still run there.
+pub(super) fn is_touched(node: &NodeRecord) -> bool {
+    use ProvisionState::{Deleting, Deploying, Unrescuing};
     let state = node.provision_state;
-    let has_commanded = node
-        .intent
-        .as_ref()
-        .is_some_and(|intent| intent.write.is_some());
-    let is_touched = has_commanded
-        || Ramdisk::of(node).is_some()
+    // Without a power-off, the first effect of these is a request to the network service.
+    let connects_first = state == Unrescuing || state == Deploying && ramdisk::is_live(node);
+    has_commanded(node)
+        || ramdisk::is_left(node)
         || state.is_waiting()
-        || state == ProvisionState::Deleting;
+        || state == Deleting
+        || node.disable_power_off && connects_first
+}
+
+/// Whether the recorded power state may be wrong because of the work on this node.
+pub(super) fn may_have_switched(node: &NodeRecord) -> bool {
+    (has_commanded(node) || ramdisk::is_left(node)) && PowerDriver::of(node).has_bmc()
+}
+
+/// Whether the work on this node would leave networks or volumes behind if it ended now.
+pub(super) fn is_needed(node: &NodeRecord, provided: Provided) -> bool {
+    is_touched(node) && provided.connects(node)
+}
+
+/// [`is_needed`] as `apply` decides it at feature level 2, for a broken lock. It must not change.
+pub(crate) fn is_needed_at_level_2(node: &NodeRecord) -> bool {
+    let is_touched = has_commanded(node)
+        || Ramdisk::of(node).is_some()
+        || node.provision_state == ProvisionState::Deleting;
     is_touched && (&*node.interfaces.network != "noop" || node.interfaces.has_volumes())
 }
 
-/// Whether it is marked, and no later work needs the machine where it is.
-pub(super) fn is_due(node: &NodeRecord) -> bool {
-    let state = node.provision_state;
-    is_marked(&node.driver_internal_info)
-        && (state.is_failed()
-            || state == ProvisionState::Error
-            || state.is_stable() && Ramdisk::of(node).is_none())
+/// Whether the node has the mark.
+pub(super) fn is_marked(info: &Json) -> bool {
+    info.as_str().contains(PENDING) && info.to_map().contains_key(PENDING)
 }
 
-fn is_marked(info: &Json) -> bool {
-    info.as_str().contains(PENDING) && info.to_map().contains_key(PENDING)
+/// Whether the node is marked, and no work needs the machine in the networks where it is.
+#[must_use]
+pub fn is_due(node: &NodeRecord) -> bool {
+    let state = node.provision_state;
+    (state.is_failed() || state.is_stable()) && is_marked(&node.driver_internal_info)
 }
 
 /// `driver_internal_info` with the mark, or without it.

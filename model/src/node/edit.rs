@@ -295,11 +295,11 @@ pub fn check_editable(node: &NodeRecord) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Whether a node may be deleted, and if not, why. `available_too` is `[conductor]allow_deleting_available_nodes`.
+/// Whether a node may be deleted, its lock aside, and if not, why. `available_too` is `[conductor]allow_deleting_available_nodes`.
 ///
 /// # Errors
 /// Ironic's status and text, in Ironic's order.
-pub fn check_deletable(node: &NodeRecord, available_too: bool, host: &str) -> Result<(), Refused> {
+pub fn check_deletable(node: &NodeRecord, available_too: bool) -> Result<(), Refused> {
     if node.protected {
         return Err(Refused::new(
             403,
@@ -336,8 +336,5 @@ pub fn check_deletable(node: &NodeRecord, available_too: bool, host: &str) -> Re
             ),
         ));
     }
-    match &node.intent {
-        Some(_) => Err(Refused::locked(node.id, host)),
-        None => Ok(()),
-    }
+    Ok(())
 }

@@ -42,10 +42,11 @@ fn flashing(node: &NodeRecord) -> Option<Progress> {
     found.then_some(progress)
 }
 
-/// Whether the parent or a child of the node has a firmware update.
+/// Whether the parent or a child of the node has a firmware update, or may still have one whose work
+/// has ended early. `apply` does not use this.
 #[must_use]
 pub fn relative_flashes(state: &ClusterState, node: &NodeRecord) -> bool {
-    relatives(state, node).any(|relative| flashing(relative).is_some())
+    relatives(state, node).any(|relative| relative.unfinished.job || flashing(relative).is_some())
 }
 
 /// Whether the work of `node` can run beside the flow of a relative: the flow has asked for it, or another child makes sure that

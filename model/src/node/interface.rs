@@ -1,5 +1,6 @@
 //! What goes into the node core and what comes out of it: context, inputs, effects, notes.
 
+use super::early_end::Means;
 use super::knobs::Knobs;
 use super::power::{PowerCause, PowerRequest, PowerState};
 use super::provision::{ProvisionState, Verb};
@@ -53,6 +54,14 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// What the cluster can do about work that ends early.
+    pub(super) const fn means(&self) -> Means {
+        Means {
+            level: self.level,
+            provided: self.knobs.provided,
+        }
+    }
+
     /// Whether the machine is read and nothing follows from what it says: firmware is written to it or to a relative, or its parent is
     /// off or in maintenance, and then a child without power, or without an answer, is as it should be.
     pub(super) fn is_only_observed(&self, node: &NodeRecord) -> bool {

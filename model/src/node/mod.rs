@@ -2,8 +2,9 @@
 
 pub mod bios;
 pub mod boot;
-pub(crate) mod cleanup;
+pub mod cleanup;
 pub mod core;
+pub mod early_end;
 pub mod edit;
 mod event_log;
 pub mod flash_guard;
@@ -20,7 +21,9 @@ mod raid;
 pub mod ramdisk;
 pub mod record;
 pub mod relatives;
+mod safety;
 mod sensors;
 pub mod steps;
 mod timeline;
+pub mod unfinished;
 mod work;

@@ -6,6 +6,7 @@
 
 use super::provision::ProvisionState;
 use super::record::NodeRecord;
+use crate::hardware::PowerDriver;
 use crate::json::Json;
 use crate::machine::{BootDevice, Flow};
 use serde::{Deserialize, Serialize};
@@ -68,6 +69,16 @@ pub fn boots_from_volume(node: &NodeRecord) -> bool {
         && matches!(&*node.interfaces.deploy, "direct" | "autodetect")
         && BootWay::of(node) == Some(BootWay::Network)
         && !node.instance_info.to_map().contains_key("image_source")
+}
+
+/// Whether the instance runs from a medium or a volume, so that its deployment needs no agent.
+pub(super) fn is_live(node: &NodeRecord) -> bool {
+    &*node.interfaces.deploy == "ramdisk" || boots_from_volume(node)
+}
+
+/// Whether the machine may run a ramdisk that no work has ended.
+pub(super) fn is_left(node: &NodeRecord) -> bool {
+    Ramdisk::of(node).is_some() || node.unfinished.ramdisk && PowerDriver::of(node).has_bmc()
 }
 
 /// Whether the node's boot interface boots ISO images.
@@ -278,6 +289,15 @@ impl Ramdisk {
         let listed = Some((flow, version));
         let boot = Boot {
             listed,
+            ..self.boot.clone()
+        };
+        boot.write(info);
+    }
+
+    /// `info` once a flow has ended and the agent stays. The next flow has to ask for its steps.
+    pub(super) fn forget_list(&self, info: &mut Map<String, Value>) {
+        let boot = Boot {
+            listed: None,
             ..self.boot.clone()
         };
         boot.write(info);

@@ -1,9 +1,10 @@
 //! The replicated record of a node: Ironic's fields, and the few of our own that ownership and locking need.
 
-use super::intent::{BmcWrite, Intent};
+use super::intent::{BmcWrite, Intent, IntentKind};
 use super::kept::Kept;
 use super::power::{PowerCause, PowerState};
 use super::provision::ProvisionState;
+use super::unfinished::Unfinished;
 use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, RequestId, Revision, WallMs,
 };
@@ -162,6 +163,9 @@ pub struct NodeRecord {
     /// The id of the object that says what its BIOS settings can be.
     #[serde(default, with = "Since::<2>")]
     pub bios_registry: Option<Uuid>,
+    /// What interrupted work has left to do.
+    #[serde(default, with = "Since::<3>")]
+    pub unfinished: Unfinished,
 
     /// `name`
     pub name: Option<Box<str>>,
@@ -300,5 +304,27 @@ impl NodeRecord {
     #[must_use]
     pub const fn is_locked(&self) -> bool {
         self.intent.is_some()
+    }
+
+    /// Whether the lock is held by provision work, and not by a power request or the like.
+    #[must_use]
+    pub fn has_provision_lock(&self) -> bool {
+        let kind = self.intent.as_ref().map(|intent| &intent.kind);
+        matches!(kind, Some(IntentKind::Provision { .. }))
+    }
+
+    /// Whether the lock is held by work that waits for the machine. To users such a node is not
+    /// locked, as in Ironic.
+    #[must_use]
+    pub fn waits_with_lock(&self) -> bool {
+        self.provision_state.is_waiting() && self.has_provision_lock()
+    }
+
+    /// The lock that keeps users from editing or deleting the node and its objects, in a cluster of
+    /// this feature level. This is a rule of `apply`.
+    #[must_use]
+    pub fn lock_against_edits(&self, level: u32) -> Option<&Intent> {
+        let gives_way = level >= 3 && self.waits_with_lock();
+        self.intent.as_ref().filter(|_| !gives_way)
     }
 }

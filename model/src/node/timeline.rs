@@ -52,7 +52,7 @@ impl NodeTimeline {
                 Effect::Call {
                     call: Call::Send { command, .. },
                     ..
-                } => format!("told the BMC: {command}"),
+                } => format!("sent to the BMC: {command}"),
                 Effect::Call {
                     call: Call::Agent(AgentCall::RunStep { step, .. }),
                     ..
@@ -72,7 +72,7 @@ impl NodeTimeline {
     /// The last entry with its age, for messages.
     pub(super) fn last(&self, now: WallMs) -> String {
         self.0.back().map_or_else(
-            || "nothing was seen of the machine".to_owned(),
+            || "no activity from the machine".to_owned(),
             |(at, what)| format!("{what}, {} s ago", now.0.saturating_sub(at.0) / 1000),
         )
     }
@@ -109,9 +109,9 @@ mod tests {
     fn the_summary_of_some_work_is_what_happened_since_it_began() {
         let mut timeline = NodeTimeline::default();
         for (at, what) in [
-            (1, "told the BMC: power off"),
+            (1, "sent to the BMC: power off"),
             (10, "provision state: deploying"),
-            (12, "told the BMC: power on"),
+            (12, "sent to the BMC: power on"),
             (14, "the machine prints: login:"),
             (80, "the deploy agent called"),
         ] {
@@ -120,7 +120,7 @@ mod tests {
         let summary = timeline.summary(WallMs(10_000));
         assert_eq!(
             summary.as_deref(),
-            Some("2 s: told the BMC: power on; 70 s: the deploy agent called")
+            Some("2 s: sent to the BMC: power on; 70 s: the deploy agent called")
         );
         assert_eq!(timeline.summary(WallMs(81_000)), None);
     }
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn what_goes_on_takes_one_line() {
         let mut timeline = NodeTimeline::default();
-        timeline.add(WallMs(0), "told the BMC: power on".into());
+        timeline.add(WallMs(0), "sent to the BMC: power on".into());
         for step in 1..=100_u64 {
             let at = WallMs(step * 1000);
             timeline.see(at, format!("fetched the ramdisk: {step} %").into());
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(
             all,
             [
-                "told the BMC: power on",
+                "sent to the BMC: power on",
                 "fetched the ramdisk: 100 %",
                 "the machine prints: line 100"
             ]

@@ -30,7 +30,7 @@ pub(crate) fn check_create(state: &ClusterState, object: &Object) -> Result<(), 
             .count();
         if count >= PER_NODE_MAX {
             let text = format!(
-                "Node {node} has {PER_NODE_MAX} objects of the kind {} already, which is the most.",
+                "Node {node} has {PER_NODE_MAX} objects of the kind {} already, which is the maximum.",
                 object.kind
             );
             return Err(rule(400, text));
@@ -230,8 +230,8 @@ fn owner<'a>(
         .transpose()
 }
 
-fn check_lock(state: &ClusterState, node: &NodeRecord) -> Result<(), Refusal> {
-    match &node.intent {
+pub(crate) fn check_lock(state: &ClusterState, node: &NodeRecord) -> Result<(), Refusal> {
+    match node.lock_against_edits(state.level()) {
         Some(intent) => Err(Refusal::Locked {
             host: state.host_of(intent.holder),
         }),

@@ -67,8 +67,7 @@ impl Item for Node {
 
     fn of(state: &ClusterState, _: u64, record: &Arc<NodeRecord>) -> Self {
         // Work that waits for the machine gives way to users, so to them nobody holds the node.
-        let is_waiting = record.provision_state.is_waiting();
-        let lock = record.intent.as_ref().filter(|_| !is_waiting);
+        let lock = record.intent.as_ref().filter(|_| !record.waits_with_lock());
         Self {
             conductor: state.owner(record).map(|owner| state.host_of(owner)),
             reservation: lock.map(|intent| state.host_of(intent.holder)),

@@ -160,14 +160,18 @@ async fn physical_networks(
     }
 }
 
-/// Changes the networks of an instance that runs already.
+/// Changes the networks of a machine that is connected already.
 async fn rewire(
     cluster: &Handle,
     call: &Call,
     node: &NodeRecord,
     why: Rewiring,
 ) -> Result<(), ApiError> {
-    if !(node.provision_state.is_deployed() && cluster.options().provided.has_networks(node)) {
+    let state = node.provision_state;
+    // Work binds the VIFs that it finds, but knows nothing of one that is gone from the record.
+    let is_in_work = state.is_working() || state.is_waiting();
+    let may_be_bound = state.is_deployed() || is_in_work && why != Rewiring::Attach;
+    if !(may_be_bound && cluster.options().provided.has_networks(node)) {
         return Ok(());
     }
     cluster.work(call, node, NodeRequest::Connect(why)).await

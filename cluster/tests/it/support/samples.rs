@@ -316,6 +316,7 @@ fn commands() -> Vec<Command> {
             node: NODE,
             intent: IntentId(4),
             reason: "stuck".into(),
+            outcome: None,
         }),
         Command::Object(ObjectCommand::Create(Box::new(object()))),
         Command::Object(ObjectCommand::Replace {

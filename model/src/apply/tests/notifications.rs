@@ -85,6 +85,7 @@ fn a_broken_lock_ends_its_power_request_with_an_error() {
         node,
         intent: IntentId(1),
         reason: "stuck".into(),
+        outcome: None,
     });
     assert_eq!(told(&mut log, 2, command), ["power_set.error enroll"]);
 }

@@ -1,14 +1,12 @@
-//! Calls of the deploy agent, and requests that end the wait for it.
+//! Heartbeats of the deploy agent.
 
-use super::{Asker, Context, Effect, NodeCore, Phase, Then, WorkEvent};
+use super::{Asker, Context, Effect, NodeCore, Phase, WorkEvent};
 use crate::command::NodeChange;
 use crate::json::Json;
 use crate::node::edit::Refused;
 use crate::node::power::{PowerCause, PowerState};
-use crate::node::provision::Verb;
 use crate::node::ramdisk::{Heartbeat, NO_TOKEN, Ramdisk};
-use crate::node::steps;
-use crate::port::node::{NodeAnswer, NodeRequest};
+use crate::port::node::NodeAnswer;
 
 impl NodeCore {
     /// The agent tells that it is there, or has finished something. What it says again changes nothing.
@@ -39,7 +37,11 @@ impl NodeCore {
             .map_err(|text| Refused::new(400, text))?;
         self.contact.called = Some(context.now);
         let work = match std::mem::take(&mut self.phase) {
-            Phase::Working(work) => work,
+            Phase::Working(work)
+                if self.record.has_provision_lock() && work.accepts_agent(&self.record) =>
+            {
+                work
+            }
             other => {
                 self.phase = other;
                 // The agent calls again in some seconds; nothing is lost if it had nothing new to say.
@@ -51,7 +53,7 @@ impl NodeCore {
             }
         };
         let event = if is_news {
-            let what = format!("the deploy agent called from {}", heartbeat.url);
+            let what = format!("heartbeat of the deploy agent from {}", heartbeat.url);
             self.timeline.add(context.wall, what.into());
             let mut info = self.record.driver_internal_info.to_map();
             Ramdisk::called(&mut info, heartbeat);
@@ -68,58 +70,5 @@ impl NodeCore {
         };
         self.go_on(context, work, event, out);
         Ok(())
-    }
-
-    /// The mark by which running work ends after its step, if a user wants it to end and the step must not be interrupted.
-    pub(super) fn end_later(&self, request: &NodeRequest) -> Option<NodeChange> {
-        let aborts = matches!(
-            request,
-            NodeRequest::Provision {
-                verb: Verb::Abort,
-                ..
-            }
-        );
-        let works = matches!(self.phase, Phase::Working(_));
-        (aborts && works && self.record.provision_state.is_waiting())
-            .then(|| steps::end_later(&self.record))
-            .flatten()
-    }
-
-    /// Notes something that a user wants of the running work, which goes on.
-    pub(super) fn mark(
-        &mut self,
-        context: Context<'_>,
-        asker: Asker,
-        changes: Vec<NodeChange>,
-        out: &mut Vec<Effect>,
-    ) {
-        if let Phase::Working(work) = std::mem::take(&mut self.phase) {
-            self.go_on(context, work, WorkEvent::Marked(changes), out);
-        }
-        if let Phase::Proposing { then, .. } = &mut self.phase
-            && let Then::Work(work) = then
-        {
-            let work = work.clone();
-            *then = Then::Marked { asker, work };
-        }
-    }
-
-    /// Ends work that waits for the machine, if a user wants that: its lock must not keep him from it.
-    pub(super) fn give_way(&mut self, request: &NodeRequest, out: &mut Vec<Effect>) {
-        let ends = matches!(
-            request,
-            NodeRequest::Provision {
-                verb: Verb::Abort | Verb::Delete,
-                ..
-            }
-        );
-        if ends
-            && self.end_later(request).is_none()
-            && self.record.provision_state.is_waiting()
-            && let Phase::Working(work) = &self.phase
-        {
-            let close = NodeChange::CloseIntent(work.intent);
-            self.propose(None, vec![close], Then::Rest, out);
-        }
     }
 }

@@ -10,6 +10,7 @@ use crate::node::power::{Caller, PowerRequest};
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
 use crate::node::relatives::parent_in_maintenance;
+use crate::node::safety;
 use crate::node::work::{self, Rules};
 use crate::port::node::NodeRequest;
 
@@ -49,6 +50,9 @@ fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     let state = node.provision_state;
     if !verb.is_for_users(state) || state.after(verb).is_none() {
         return Err(illegal(node, verb));
+    }
+    if !matches!(verb, Verb::Manage | Verb::Adopt) {
+        safety::check_not_writing(node, None)?;
     }
     if matches!(verb, Verb::Delete | Verb::Rebuild) && node.protected {
         let text = format!(

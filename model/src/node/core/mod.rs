@@ -9,12 +9,13 @@ mod agent;
 mod ask;
 mod bios_registry;
 mod check;
-mod connect;
+mod clean_up;
 mod health;
 mod lock;
 mod login;
 mod proposed;
 mod requests;
+mod suspend;
 mod sync;
 mod takeover;
 mod vendor;
@@ -122,8 +123,6 @@ enum Then {
     Resume,
     /// Go on with the work: what it had to note is in the log.
     Work(Box<Work>),
-    /// The same, and answer whose wish was noted.
-    Marked { asker: Asker, work: Box<Work> },
     /// The work is over; this closes its intent. It is tried again until it is closed.
     Close(Box<Work>),
 }
@@ -139,8 +138,7 @@ pub struct NodeCore {
     due: Mono,
     /// Before this nothing new is begun: the log or the pool had no room.
     hold_until: Mono,
-    /// Before this no clean-up of networks and volumes is tried again; `None` during an attempt.
-    clean_up_at: Option<Mono>,
+    clean_up: clean_up::Schedule,
     /// When the lock was asked for that is, or was last, being taken.
     lock_wanted: Mono,
     /// When the last request was carried out, as far as this owner knows.
@@ -207,7 +205,7 @@ impl NodeCore {
             contact: Contact::default(),
             due: Mono(context.now.0.saturating_add(draw % millis)),
             hold_until: Mono(0),
-            clean_up_at: Some(context.now),
+            clean_up: clean_up::Schedule::new(context.now),
             lock_wanted: context.now,
             last_request: context.now,
             queue: VecDeque::new(),
@@ -269,7 +267,6 @@ impl NodeCore {
             }
         }
         self.look(context, &mut out);
-        self.owe_clean_up(context, &mut out);
         self.timeline.note(context.wall, &out);
         let sensors_due = self.sense(context, &mut out);
         let wake = self.next_wake(context);
@@ -315,9 +312,7 @@ impl NodeCore {
                 recorded state"
                     .into(),
             ),
-            Phase::Proposing { .. } => {
-                Some("a majority of the conductors to store a change".into())
-            }
+            Phase::Proposing { .. } => Some("the commit of a change".into()),
             Phase::Working(work) => Some(work.waiting_for(now)),
         }
     }
@@ -434,6 +429,11 @@ impl NodeCore {
         event: WorkEvent,
         out: &mut Vec<Effect>,
     ) {
+        // The lock may be broken between the commit of a proposal and its reply.
+        if self.record.intent.as_ref().map(|intent| intent.id) != Some(work.intent) {
+            self.drop_work(&work, out);
+            return;
+        }
         let mut hands = Hands {
             node: &self.record,
             context,
@@ -525,6 +525,9 @@ impl NodeCore {
         if old.maintenance && !self.record.maintenance {
             self.failures = 0;
         }
+        if old.epoch != self.record.epoch {
+            self.restart_clean_up(context.now, &old);
+        }
         if old.properties != self.record.properties {
             self.maker = Maker::of(&self.record, context.now);
         }
@@ -584,24 +587,28 @@ impl NodeCore {
                 self.due.min(soonest)
             };
         }
-        if let Phase::Working(work) = &mut self.phase
-            && (self.record.intent.as_ref().map(|intent| intent.id) != Some(work.intent)
-                || self.record.epoch != old.epoch)
-        {
-            // The lock was broken or taken: whatever this work still waits for is late. Nothing has to settle first.
-            if let Some(asker) = work.asker.take() {
-                let reason = "the lock was taken away before the work had ended".into();
-                let error = NodeError::Unavailable {
-                    reason,
-                    retry_after_s: 1,
-                };
-                out.push(Effect::Answer {
-                    asker,
-                    answer: Err(error),
-                });
+        let held = self.record.intent.as_ref().map(|intent| intent.id);
+        match std::mem::take(&mut self.phase) {
+            Phase::Working(work) if held != Some(work.intent) || self.record.epoch != old.epoch => {
+                self.drop_work(&work, out);
             }
-            self.phase = Phase::Idle;
+            other => self.phase = other,
         }
+    }
+
+    /// The lock was broken or taken: whatever this work still waits for is late.
+    fn drop_work(&mut self, work: &Work, out: &mut Vec<Effect>) {
+        if let Some(asker) = work.asker {
+            let error = NodeError::Unavailable {
+                reason: "the lock was taken away before the work had ended".into(),
+                retry_after_s: 1,
+            };
+            let answer = Err(error);
+            out.push(Effect::Answer { asker, answer });
+        }
+        self.phase = Phase::Idle;
+        // The power state may be unknown now.
+        self.due = Mono(0);
     }
 
     // --- The schedule -----------------------------------------------------------------------------
@@ -636,6 +643,11 @@ impl NodeCore {
             | Phase::Reading { .. }
             | Phase::Proposing { .. } => return,
             Phase::Working(_) => {
+                let repairs =
+                    context.is_owner && self.repair_due().is_some_and(|at| at <= context.now);
+                if (repairs || self.is_lock_wanted(context)) && self.suspend(context, out) {
+                    return;
+                }
                 if let Phase::Working(work) = std::mem::take(&mut self.phase) {
                     self.go_on(context, work, WorkEvent::Wake, out);
                 }
@@ -647,7 +659,7 @@ impl NodeCore {
         }
         if self.record.intent.is_some() {
             if !context.other_holds {
-                self.take_over(out);
+                self.take_over(context, out);
             }
             return;
         }
@@ -657,6 +669,7 @@ impl NodeCore {
         if self.left_over(context, out)
             || self.serve_waiting(context, out)
             || self.clean_up(context, out)
+            || self.resume(context, out)
             || self.end_of_patience(context, out)
             || self.record_login(out)
             || self.record_learnt(out)
@@ -681,13 +694,18 @@ impl NodeCore {
                 let patience = self.patience_ends(context.knobs).map(|(at, _)| at);
                 patience
                     .into_iter()
-                    .chain(self.clean_up_due())
+                    .chain(self.clean_up_due(context))
                     .fold(self.due, Mono::min)
             }
             Phase::Confirming { at, .. } | Phase::Looking { until: at, .. } => *at,
             // The answer wakes the core; the timer only guards against an answer that never comes.
             Phase::Reading { .. } | Phase::Proposing { .. } => context.now + IDLE,
-            Phase::Working(work) => work.wake_at(context.now),
+            Phase::Working(work) => {
+                let repair = self.repair_due().filter(|at| *at > context.now);
+                repair
+                    .into_iter()
+                    .fold(work.wake_at(context.now), Mono::min)
+            }
         };
         self.queue
             .iter()

@@ -63,11 +63,6 @@ impl NodeCore {
                 self.begin_work(context, true, None, out);
             }
             Then::Work(work) => self.go_on(context, work, WorkEvent::Noted, out),
-            Then::Marked { asker, work } => {
-                let answer = Ok(NodeAnswer::Accepted);
-                out.push(Effect::Answer { asker, answer });
-                self.go_on(context, work, WorkEvent::Noted, out);
-            }
             Then::Close(work) => {
                 out.extend(work.answer());
                 self.due = self.next_due(context);
@@ -92,8 +87,7 @@ impl NodeCore {
         if let Then::Start {
             asker: Some(asker), ..
         }
-        | Then::Answer { asker }
-        | Then::Marked { asker, .. } = then
+        | Then::Answer { asker } = then
         {
             let error = match refusal {
                 Refusal::Rule(refused) => NodeError::Refused(refused),
@@ -104,7 +98,7 @@ impl NodeCore {
                     NodeError::Refused(crate::node::edit::Refused::locked(self.record.id, &host))
                 }
                 Refusal::Moved { .. } => NodeError::Unavailable {
-                    reason: "the node was changed at the same moment".into(),
+                    reason: "the node was modified concurrently".into(),
                     retry_after_s: 1,
                 },
                 Refusal::Fenced { .. } | Refusal::SessionOver | Refusal::HostTaken => {
@@ -127,8 +121,7 @@ impl NodeCore {
         if let Then::Start {
             asker: Some(asker), ..
         }
-        | Then::Answer { asker }
-        | Then::Marked { asker, .. } = then
+        | Then::Answer { asker } = then
         {
             let reason = error.to_string().into();
             let error = NodeError::Unavailable {
@@ -142,7 +135,7 @@ impl NodeCore {
         }
         match then {
             // Nothing else happens to the node before this is in the log.
-            Then::Work(mut work) | Then::Marked { mut work, .. } | Then::Close(mut work) => {
+            Then::Work(mut work) | Then::Close(mut work) => {
                 work.try_again_at(context.now + RETRY_AFTER);
                 self.phase = Phase::Working(work);
             }

@@ -2,17 +2,18 @@
 
 use super::lock::purpose_of;
 use super::login::Login;
+use super::suspend::suspends;
 use super::{Asker, Context, Effect, NodeCore, Note, Phase, QUEUE_MAX, Rules, Then, check_request};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::hardware::PowerDriver;
 use crate::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId};
 use crate::machine::Call;
+use crate::node::early_end;
 use crate::node::edit::Refused;
 use crate::node::intent::{BmcWrite, Intent, IntentKind};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::record::NodeRecord;
-use crate::node::steps;
 use crate::node::work::{self, NodeView, WorkKind};
 use crate::pool::Priority;
 use crate::port::node::{NodeAnswer, NodeError, NodeRequest};
@@ -88,7 +89,9 @@ impl NodeCore {
                     out.push(Effect::Answer { asker, answer });
                 } else if !context.is_owner {
                     // The owner carries it out, once its lock is free.
-                    self.give_way(&request, out);
+                    if suspends(&request, context.level) && self.check(context, &request).is_ok() {
+                        self.suspend(context, out);
+                    }
                     let answer = Err(NodeError::NotOwner(None));
                     out.push(Effect::Answer { asker, answer });
                 } else if let Err(refused) = self.check(context, &request) {
@@ -96,9 +99,6 @@ impl NodeCore {
                         asker,
                         answer: Err(refused.into()),
                     });
-                } else if let Some(mark) = self.end_later(&request) {
-                    let changes = vec![self.carry_out(context, &id), mark];
-                    self.mark(context, asker, changes, out);
                 } else if self.queue.len() >= QUEUE_MAX {
                     out.push(self.lock_refused(&request));
                     let answer = Err(Refused::locked(self.record.id, context.host).into());
@@ -107,7 +107,6 @@ impl NodeCore {
                     if let Some(purpose) = purpose_of(&self.record, &request) {
                         out.push(Effect::Note(Note::LockWanted { purpose }));
                     }
-                    self.give_way(&request, out);
                     self.queue.push_back(Waiting {
                         asker,
                         id,
@@ -139,6 +138,12 @@ impl NodeCore {
         for waiting in &mut self.queue {
             waiting.retries_login = false;
         }
+    }
+
+    /// Whether a request is queued for which waiting work releases its lock.
+    pub(super) fn is_lock_wanted(&self, context: Context<'_>) -> bool {
+        let mut queued = self.queue.iter();
+        queued.any(|waiting| suspends(&waiting.request, context.level))
     }
 
     /// Answers those who have waited long enough.
@@ -269,7 +274,7 @@ impl NodeCore {
         let mut expect = None;
         if let NodeRequest::Provision { verb, .. } = request {
             expect = Some(self.record.revision);
-            match moves(&self.record, verb) {
+            match moves(&self.record, verb, context) {
                 Ok(moves) => changes.extend(moves),
                 Err(refused) => {
                     let answer = Err(refused.into());
@@ -345,10 +350,10 @@ impl NodeCore {
 }
 
 /// How a verb moves the provision state.
-fn moves(node: &NodeRecord, verb: Verb) -> Result<Vec<NodeChange>, Refused> {
+fn moves(node: &NodeRecord, verb: Verb, context: Context<'_>) -> Result<Vec<NodeChange>, Refused> {
     let by = |verb, target| NodeChange::Provision { verb, target };
     Ok(match verb {
-        Verb::Abort => steps::abort(node)?,
+        Verb::Abort => early_end::abort(node, context.means())?,
         // Manual cleaning ends where it began.
         Verb::Clean => vec![by(verb, Some(ProvisionState::Manageable))],
         // Nothing outside has to report before the steps go on.

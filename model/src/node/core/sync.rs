@@ -6,8 +6,9 @@ use crate::env::Mono;
 use crate::freshness::Watch;
 use crate::hardware::PowerDriver;
 use crate::machine::{Answer, BmcError, Call, PowerReading};
+use crate::node::early_end::{Cause, end_early};
 use crate::node::power::{PowerCause, PowerState, show};
-use crate::node::provision::{Takeover, Verb};
+use crate::node::provision::Takeover;
 use crate::node::record::{Fault, NodeRecord};
 use crate::node::work::{self, RETRY_AFTER};
 use crate::pool::Priority;
@@ -116,7 +117,7 @@ impl NodeCore {
                     self.read_failed(
                         context,
                         why,
-                        "the BMC answers but does not know the power state",
+                        "the BMC responds but reports no power state",
                         out,
                     );
                 }
@@ -325,11 +326,12 @@ impl NodeCore {
         }
         if matches!(state.at_takeover(), Takeover::Resume | Takeover::Fail) {
             let text = work::lost(&self.record, context.host, "");
-            changes.push(NodeChange::LastError(Some(text.into())));
-            changes.push(NodeChange::Provision {
-                verb: Verb::Fail,
-                target: None,
-            });
+            changes.extend(end_early(
+                &self.record,
+                Cause::Takeover,
+                &text,
+                context.means(),
+            ));
         }
         if changes.is_empty() {
             return false;

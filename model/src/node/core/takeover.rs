@@ -3,21 +3,31 @@
 //! The intent is claimed, which raises the epoch; the BMC session of its last announced write is ended; and only then
 //! is the work resumed, finished by reading the machine, or parked as failed with the evidence.
 
-use super::{Effect, NodeCore, Note, Then};
+use super::{Context, Effect, NodeCore, Note, Then};
 use crate::command::NodeChange;
+use crate::node::cleanup;
+use crate::node::intent::IntentKind;
 
 impl NodeCore {
     /// The node has an open intent that this core does not work for: a former owner, or a former life of this one,
     /// left it. Claim it first, so that the former holder is fenced in the log.
-    pub(super) fn take_over(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn take_over(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let Some(intent) = &self.record.intent else {
             return;
         };
         out.push(Effect::Note(Note::TookOver {
             purpose: intent.kind.purpose(),
         }));
-        let claim = NodeChange::ClaimIntent(intent.id);
-        self.propose(Some(self.record.revision), vec![claim], Then::Resume, out);
+        let (node, provided) = (&self.record, context.knobs.provided);
+        let mut left = node.unfinished;
+        left.late_requests |= match intent.kind {
+            IntentKind::Provision { .. } => cleanup::is_needed(node, provided),
+            IntentKind::Connect(_) => provided.connects(node),
+            IntentKind::Power { .. } | IntentKind::Command(_) => false,
+        };
+        let mut changes = vec![NodeChange::ClaimIntent(intent.id)];
+        changes.extend(left.change(node, context.level));
+        self.propose(Some(node.revision), changes, Then::Resume, out);
     }
 }
 

@@ -23,7 +23,7 @@ mod steps;
 use super::*;
 use crate::apply::apply;
 use crate::command::{
-    ActOnNode, BreakLock, Command, ConductorUp, EditNode, EventDone, EventOutcome, Fence, Proposal,
+    ActOnNode, Command, ConductorUp, EditNode, EventDone, EventOutcome, Fence, Proposal,
     ProposalId, Session,
 };
 use crate::command::{Refusal, Reply};
@@ -33,6 +33,7 @@ use crate::machine::{
     BmcCommand, BmcError, BmcIdentity, BmcSession, Call, Controller, Inventory, PowerAction,
     PowerRead, PowerReading, Receipt, Task,
 };
+use crate::node::early_end;
 use crate::node::edit::NodeEdit;
 use crate::node::power::{PowerCause, PowerRequest};
 use crate::node::record::Fault;
@@ -316,13 +317,8 @@ impl World {
 
     /// An administrator breaks the lock, if there is one.
     fn break_lock(&mut self) {
-        if let Some(intent) = self.record().intent.as_ref().map(|intent| intent.id) {
-            let reason = "it hung".into();
-            self.commit(Command::LockBreak(BreakLock {
-                node: NODE,
-                intent,
-                reason,
-            }));
+        if let Some(command) = early_end::break_lock(&self.state, self.record(), "it hung") {
+            self.commit(Command::LockBreak(command));
             self.tell_record();
         }
     }
@@ -1026,7 +1022,14 @@ fn undeploy_switches_off_and_forgets_the_instance() {
         verb: Verb::Delete,
         arguments: crate::json::Json::EMPTY,
     };
-    world.request(1, delete);
+    // Without an address the machine would run on, and its instance be forgotten.
+    world.request(1, delete.clone());
+    assert!(
+        matches!(&world.answers[..], [(1, Err(NodeError::Refused(refused)))] if refused.text.contains("ipmi_address"))
+    );
+    let info = serde_json::json!({"ipmi_address": "192.0.2.1"});
+    world.edit(NodeEdit::DriverInfo(deployment::object(info)));
+    world.request(2, delete);
     world.advance(Duration::from_secs(2));
     assert_eq!(world.acted, vec![OFF]);
     assert_eq!(world.record().provision_state, ProvisionState::Available);
@@ -1064,65 +1067,86 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-proptest! {
-    /// Whatever happens, a write has an open intent, a lease and the present tenure (asserted in `World::step`), and
-    /// once faults end the node comes to rest: unlocked, without a target, freshly confirmed.
-    #[test]
-    fn after_any_history_the_node_comes_to_rest(events in prop::collection::vec(event(), 1..60)) {
-        let mut world = World::new(|_| {});
-        for (asker, event) in events.into_iter().enumerate() {
-            match event {
-                Event::Advance(millis) => world.advance(Duration::from_millis(millis)),
-                Event::Bmc(kind) => {
-                    world.pending = None;
-                    world.bmc = match kind {
-                        0 => dead(),
-                        1 => Ok(PowerReading::Off),
-                        2 => Ok(PowerReading::PoweringOn),
-                        3 => Err(ReadError::NoRoom("full".into())),
-                        _ => Ok(PowerReading::On),
-                    };
-                }
-                Event::Power(kind) => {
-                    let request = PowerRequest::ALL[usize::from(kind)];
-                    world.power(asker as Asker, request);
-                }
-                Event::Maintenance(on) => world.edit(NodeEdit::Maintenance { on, reason: None }),
-                Event::Log(up) => world.log_down = !up,
-                Event::Lease(held) => world.lease_until = if held { Mono(u64::MAX) } else { world.now },
-                Event::Crash => world.rebuild(),
-                Event::Break => world.break_lock(),
-                Event::Session(id) => world.session = BmcSession::Ipmi(id),
-                Event::Ends(kind) => world.ends = match kind {
+/// Whatever happens, a write has an open intent, a lease and the present tenure (asserted in `World::step`), and
+/// once faults end the node comes to rest: unlocked, without a target, freshly confirmed.
+fn comes_to_rest(events: Vec<Event>) {
+    let mut world = World::new(|_| {});
+    for (asker, event) in events.into_iter().enumerate() {
+        match event {
+            Event::Advance(millis) => world.advance(Duration::from_millis(millis)),
+            Event::Bmc(kind) => {
+                world.pending = None;
+                world.bmc = match kind {
+                    0 => dead(),
+                    1 => Ok(PowerReading::Off),
+                    2 => Ok(PowerReading::PoweringOn),
+                    3 => Err(ReadError::NoRoom("full".into())),
+                    _ => Ok(PowerReading::On),
+                };
+            }
+            Event::Power(kind) => {
+                let request = PowerRequest::ALL[usize::from(kind)];
+                world.power(asker as Asker, request);
+            }
+            Event::Maintenance(on) => world.edit(NodeEdit::Maintenance { on, reason: None }),
+            Event::Log(up) => world.log_down = !up,
+            Event::Lease(held) => world.lease_until = if held { Mono(u64::MAX) } else { world.now },
+            Event::Crash => world.rebuild(),
+            Event::Break => world.break_lock(),
+            Event::Session(id) => world.session = BmcSession::Ipmi(id),
+            Event::Ends(kind) => {
+                world.ends = match kind {
                     0 => Err(declined()),
                     1 => Err(ReadError::NoRoom("full".into())),
                     2 => dead().map(drop),
                     _ => Ok(()),
-                },
-                Event::Takes(kind) => world.takes.push_back(match kind {
-                    0 => Err(declined()),
-                    1 => Err(over()),
-                    2 => dead().map(drop),
-                    _ => Ok(()),
-                }),
+                }
             }
+            Event::Takes(kind) => world.takes.push_back(match kind {
+                0 => Err(declined()),
+                1 => Err(over()),
+                2 => dead().map(drop),
+                _ => Ok(()),
+            }),
         }
-        world.log_down = false;
-        world.lease_until = Mono(u64::MAX);
-        world.pending = None;
-        world.bmc = Ok(PowerReading::On);
-        world.edit(NodeEdit::Maintenance { on: false, reason: None });
-        world.advance(Duration::from_secs(3000));
-        let record = world.record();
-        prop_assert!(record.intent.is_none(), "still locked: {:?}", record.intent);
-        prop_assert_eq!(record.target_power_state, None);
-        prop_assert!(!record.maintenance);
-        let confirmed = world.core.confirmed_at().expect("confirmed");
-        prop_assert!(world.now.since(confirmed) <= Duration::from_secs(121));
-        // The machine ends as recorded.
-        let actual = world.machine().ok().and_then(PowerState::from_reading);
-        prop_assert_eq!(actual, world.record().power_state);
     }
+    world.log_down = false;
+    world.lease_until = Mono(u64::MAX);
+    world.pending = None;
+    world.bmc = Ok(PowerReading::On);
+    world.edit(NodeEdit::Maintenance {
+        on: false,
+        reason: None,
+    });
+    world.advance(Duration::from_secs(3000));
+    let record = world.record();
+    assert!(record.intent.is_none(), "still locked: {:?}", record.intent);
+    assert_eq!(record.target_power_state, None);
+    assert!(!record.maintenance);
+    let confirmed = world.core.confirmed_at().expect("confirmed");
+    assert!(world.now.since(confirmed) <= Duration::from_secs(121));
+    // The machine ends as recorded.
+    let actual = world.machine().ok().and_then(PowerState::from_reading);
+    assert_eq!(actual, world.record().power_state);
+}
+
+proptest! {
+    #[test]
+    fn after_any_history_the_node_comes_to_rest(events in prop::collection::vec(event(), 1..60)) {
+        comes_to_rest(events);
+    }
+}
+
+#[test]
+fn a_request_without_lease_and_log_comes_to_rest() {
+    use Event::{Advance, Lease, Log, Power};
+    comes_to_rest(vec![
+        Lease(false),
+        Power(1),
+        Advance(7122),
+        Log(false),
+        Advance(112_878),
+    ]);
 }
 
 // --- Compute events -------------------------------------------------------------------------------

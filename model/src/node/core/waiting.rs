@@ -5,9 +5,9 @@
 //! `conductor/manager.py:_check_deploy_timeouts` and its relatives.
 
 use super::{Context, Effect, Knobs, NodeCore, Then};
-use crate::command::NodeChange;
 use crate::env::Mono;
-use crate::node::provision::{ProvisionState, Verb};
+use crate::node::early_end::{Cause, end_early};
+use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::node::steps::{self, Flow, Progress};
 use std::time::Duration;
@@ -75,14 +75,7 @@ impl NodeCore {
             return false;
         };
         let text = text + &waits_on(&self.record);
-        let mut changes = steps::failed(&self.record, &text);
-        changes.extend([
-            NodeChange::LastError(Some(text.into())),
-            NodeChange::Provision {
-                verb: Verb::Fail,
-                target: None,
-            },
-        ]);
+        let changes = end_early(&self.record, Cause::Timeout, &text, context.means());
         self.propose(Some(self.record.revision), changes, Then::Rest, out);
         true
     }

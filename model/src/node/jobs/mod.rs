@@ -6,10 +6,10 @@ pub(super) mod layout;
 pub(super) mod volumes;
 
 use super::record::NodeRecord;
-use crate::machine::{FirmwareFile, FirmwareSource, Flow, Job, Receipt};
+use crate::machine::{BmcCommand, FirmwareFile, FirmwareSource, Flow, Job, Receipt};
 use firmware::{Update, Versions};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::collections::VecDeque;
 
 /// The key of [`Jobs`] in the running step of a list. So it leaves the record together with the list.
@@ -109,17 +109,46 @@ impl Jobs {
     }
 }
 
+/// The steps of all flows in `driver_internal_info`.
+fn all_steps(info: &Map<String, Value>) -> impl Iterator<Item = &Value> {
+    let lists = Flow::ALL.map(|flow| info.get(&format!("{}_steps", flow.as_str())));
+    let lists = lists.into_iter().flatten().filter_map(Value::as_array);
+    lists.flatten()
+}
+
+/// Whether the lock of the node has announced the job of this id.
+pub(super) fn is_announced(node: &NodeRecord, id: u64) -> bool {
+    let write = node
+        .intent
+        .as_ref()
+        .and_then(|intent| intent.write.as_ref());
+    matches!(write.map(|write| &write.command), Some(BmcCommand::Job(job)) if job.0 == id)
+}
+
+/// Whether the BMC may have got a firmware or RAID job whose result has not been seen.
+#[must_use]
+pub fn may_be_running(node: &NodeRecord) -> bool {
+    let info = node.driver_internal_info.to_map();
+    all_steps(&info).filter_map(Jobs::of).any(|jobs| {
+        let Ok(jobs) = jobs else { return true };
+        let writes = jobs.left.front().is_some_and(|first| match first {
+            Planned::Update(_) => true,
+            Planned::Job(job) => job.writes(),
+        });
+        writes
+            && match jobs.current.stage {
+                Stage::Fetch | Stage::Look => false,
+                Stage::Send => is_announced(node, jobs.current.id),
+                Stage::Watch | Stage::Start | Stage::Verify => true,
+            }
+    })
+}
+
 /// The firmware that the BMC of this node may fetch now with this token.
 #[must_use]
 pub fn offered(node: &NodeRecord, token: &str) -> Option<(FirmwareSource, FirmwareFile)> {
     let info = node.driver_internal_info.to_map();
-    let lists = Flow::ALL.map(|flow| info.get(&format!("{}_steps", flow.as_str())));
-    let mut steps = lists
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_array)
-        .flatten();
-    steps.find_map(|step| {
+    all_steps(&info).find_map(|step| {
         let mut jobs = Jobs::of(step)?.ok()?;
         match jobs.left.pop_front()? {
             Planned::Update(update) if *jobs.current.token == *token => {

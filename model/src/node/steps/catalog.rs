@@ -173,6 +173,15 @@ pub(super) const ALL: &[Known] = &[
     ),
 ];
 
+/// Every step of every interface: its name, the implementation that has it, and a flow that allows it.
+pub fn all_steps() -> impl Iterator<Item = (String, &'static str, Flow)> {
+    ALL.iter().flat_map(|known| {
+        let name = format!("{}.{}", known.interface, known.step);
+        let flows = known.flows.iter();
+        flows.map(move |flow| (name.clone(), known.of, *flow))
+    })
+}
+
 /// The step that carries BIOS settings.
 const APPLY: &str = "apply_configuration";
 

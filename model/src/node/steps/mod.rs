@@ -6,7 +6,7 @@
 //! node next knows which one was running ([`after_takeover`]).
 
 mod catalog;
-mod failure;
+mod interruption;
 mod list;
 mod progress;
 mod request;
@@ -21,12 +21,9 @@ use super::power::PowerRequest;
 use super::provision::ProvisionState;
 
 pub use crate::machine::Flow;
+pub use catalog::{all_steps, is_for_children, name_of, named_children};
 pub(crate) use catalog::{fake_failure, fake_findings, kind, name, uses_agent};
-pub use catalog::{is_for_children, name_of, named_children};
-pub use failure::abort;
-pub(crate) use failure::{
-    end_later, ended_by_request, failed, forget_ramdisk, is_to_end, leave_steps,
-};
+pub(crate) use interruption::{end_later, forget_ramdisk, has_begun, is_to_end, leave_steps};
 pub use list::{automated, deploy, needs_agent_again};
 pub(crate) use list::{unlisted, with_offers};
 pub use progress::{Progress, Resume, after_takeover};

@@ -7,6 +7,7 @@ use crate::command::NodeChange;
 use crate::hardware::PowerDriver;
 use crate::json::Json;
 use crate::node::edit::{NodeEdit, Refused};
+use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value};
@@ -115,6 +116,12 @@ pub fn check(
             Some(Kind::Power(_)) if !can_switch(node) => {
                 return refuse(step, "needs a power interface that can change power.");
             }
+            Some(Kind::Power(PowerRequest::Off)) if node.disable_power_off => {
+                return refuse(
+                    step,
+                    "switches the machine off, and disable_power_off is set.",
+                );
+            }
             Some(Kind::Jobs(jobs)) => jobs.check(node, step).or_else(|why| refuse(step, &why))?,
             Some(_) => {}
         }
@@ -161,14 +168,9 @@ pub fn wanted(node: &NodeRecord, verb: Verb, arguments: &Map<String, Value>) -> 
     changes
 }
 
-/// What takes the project from a node to which a deployment has leased it.
-pub(crate) fn end_lease(node: &NodeRecord) -> Vec<NodeChange> {
-    let mut info = node.driver_internal_info.to_map();
-    if info.remove(LESSEE_IS_AUTOMATIC) != Some(Value::Bool(true)) {
-        return Vec::new();
-    }
-    vec![
-        NodeChange::Edit(NodeEdit::Lessee(None)),
-        NodeChange::InternalInfo(Json::from_map(&info)),
-    ]
+/// What takes the project from a node to which a deployment has leased it. `info` is its
+/// `driver_internal_info`, which the caller has to store.
+pub(crate) fn end_lease(info: &mut Map<String, Value>) -> Option<NodeChange> {
+    let is_automatic = info.remove(LESSEE_IS_AUTOMATIC) == Some(Value::Bool(true));
+    is_automatic.then_some(NodeChange::Edit(NodeEdit::Lessee(None)))
 }

@@ -1,13 +1,13 @@
 //! Adoption, `adopting` to `active`: nothing on the machine is changed.
 
-use super::{LockEntry, Next, NodeView, Rules, WorkKind, by, power_unknown};
-use crate::command::NodeChange;
+use super::{LockEntry, Next, NodeView, Rules, WorkKind, by};
 use crate::hardware::{Slot, Validation, fake, validate};
 use crate::machine::Answer;
 use crate::node::edit::Refused;
 use crate::node::power::PowerCause;
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
+use crate::node::steps::forget_ramdisk;
 
 #[derive(Debug)]
 pub(super) struct Adopt;
@@ -17,8 +17,8 @@ impl WorkKind for Adopt {
         Ok(())
     }
 
-    fn opening(&self, _: NodeView<'_>) -> LockEntry {
-        LockEntry::provision(Vec::new())
+    fn opening(&self, view: NodeView<'_>) -> LockEntry {
+        LockEntry::provision(Vec::from_iter(forget_ramdisk(view.node)))
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
@@ -26,13 +26,12 @@ impl WorkKind for Adopt {
         if let Some(error) = fake::failure(node, &node.interfaces.deploy, "adopt") {
             return Next::Fail(error);
         }
-        // What `rebuild`, `rescue` and cleaning will need is missed now and not then. A live instance boots from its medium each time.
-        let is_live = &*node.interfaces.deploy == "ramdisk";
-        let live = is_live.then_some(Slot::Deploy);
-        for slot in [Slot::Boot].into_iter().chain(live) {
-            if let Validation::Bad(reason) = validate(node, slot, view.context.knobs.provided) {
-                return Next::Fail(reason.trim_end_matches('.').to_owned());
-            }
+        // A live instance boots from its medium each time. Others need no ramdisk until they are rebuilt or cleaned.
+        if &*node.interfaces.deploy == "ramdisk"
+            && let Validation::Bad(reason) =
+                validate(node, Slot::Deploy, view.context.knobs.provided)
+        {
+            return Next::Fail(reason.trim_end_matches('.').to_owned());
         }
         self.end(view, None)
     }
@@ -44,10 +43,5 @@ impl WorkKind for Adopt {
 
     fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         format!("Error while attempting to adopt node {}: {error}.", node.id)
-    }
-
-    /// Nothing is enforced on a machine that was not adopted.
-    fn failed(&self, _: &NodeRecord, _: &str) -> Vec<NodeChange> {
-        vec![power_unknown()]
     }
 }

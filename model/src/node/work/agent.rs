@@ -3,7 +3,7 @@
 
 use super::{LockEntry, Next, NodeView, Rules, Step, by};
 use crate::command::NodeChange;
-use crate::hardware::{PowerDriver, Provided, Slot, Validation, validate};
+use crate::hardware::{PowerDriver, Slot, Validation, validate};
 use crate::inspection::report::is_inspected;
 use crate::json::Json;
 use crate::machine::{AgentCall, BmcCommand, BootDevice, BootOrder, Call, Network, PowerAction};
@@ -11,15 +11,16 @@ use crate::node::boot;
 use crate::node::edit::Refused;
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
-use crate::node::ramdisk::{BOOTS_MAX, BootWay, Ramdisk, boots_from_volume, own_medium};
+use crate::node::ramdisk::{self, BOOTS_MAX, BootWay, Ramdisk, boots_from_volume, own_medium};
 use crate::node::record::NodeRecord;
-use crate::node::steps::forget_ramdisk;
+use crate::node::steps::{Flow, forget_ramdisk};
+use crate::node::unfinished::Unfinished;
 use crate::object::Kind;
 use serde_json::Value;
 use std::time::Duration;
 
 /// How long all of the work may take: to overwrite a disk of 20 TB takes two days.
-pub(super) const WORK_LIMIT: Duration = Duration::from_secs(7 * 24 * 3600);
+pub(in crate::node) const WORK_LIMIT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// How much longer than usual a boot may take.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -34,11 +35,32 @@ pub(super) fn opening(changes: Vec<NodeChange>) -> LockEntry {
 
 /// Whether the machine goes on running the agent when its work is done, so that further work need not boot it (`fast_track`).
 pub(super) fn stays(view: NodeView<'_>) -> bool {
-    view.context.knobs.fast_track.is_some() && Ramdisk::of(view.node).is_some() && !was_ended(view)
+    // Any other command since its boot may have been part of ending it.
+    let runs = view.announced().is_none() || view.has_started_machine();
+    view.context.knobs.fast_track.is_some() && Ramdisk::of(view.node).is_some() && runs
 }
 
-/// What forgets a ramdisk that earlier work has left behind, unless its agent is still there.
-pub(super) fn left_over(view: NodeView<'_>) -> Option<NodeChange> {
+/// The changes that revoke the token of the ramdisk, if there is one. The next step that needs the
+/// agent boots it again, and the flow still ends it.
+pub(super) fn revoke(view: NodeView<'_>) -> Vec<NodeChange> {
+    let Some(forget) = forget_ramdisk(view.node) else {
+        return Vec::new();
+    };
+    let left = set_left(view, true);
+    [forget].into_iter().chain(left).collect()
+}
+
+/// The change that says whether a ramdisk without a token is left to end.
+pub(super) fn set_left(view: NodeView<'_>, ramdisk: bool) -> Option<NodeChange> {
+    let left = Unfinished {
+        ramdisk,
+        ..view.node.unfinished
+    };
+    left.change(view.node, view.context.level)
+}
+
+/// What revokes a ramdisk that earlier work has left behind, unless its agent is still there.
+pub(super) fn left_over(view: NodeView<'_>) -> Vec<NodeChange> {
     let is_there = view.node.power_state == Some(PowerState::On)
         && view
             .context
@@ -46,7 +68,7 @@ pub(super) fn left_over(view: NodeView<'_>) -> Option<NodeChange> {
             .fast_track
             .zip(view.called)
             .is_some_and(|(max, called)| view.context.now.since(called) < max);
-    forget_ramdisk(view.node).filter(|_| !is_there)
+    if is_there { Vec::new() } else { revoke(view) }
 }
 
 /// Whether these interfaces have all that they need. Nobody is asked for anything.
@@ -56,9 +78,13 @@ pub(super) fn check(
     work: &str,
     slots: &[Slot],
 ) -> Result<(), Refused> {
-    if node.disable_power_off {
+    if node.disable_power_off
+        && &*node.interfaces.network == "neutron"
+        && !rules.provided.rewires_running
+    {
         let text = format!(
-            "Node {} has to be switched off for {work}, and disable_power_off is set.",
+            "Node {} has disable_power_off, so Neutron would connect it to the network for {work} while the \
+             system of a tenant may still run. To accept that, set [neutron] allow_disabling_power_off.",
             node.id
         );
         return Err(Refused::new(400, text));
@@ -102,15 +128,18 @@ pub(super) fn bring(view: NodeView<'_>) -> Option<Next> {
         {
             return Some(Next::Fail(reason.into()));
         }
-        return Some(begin_boot(view, 0, Vec::new()));
+        return Some(begin_boot(view, 0));
     };
     if ramdisk.url.is_some() {
         None
     } else if node.provision_state.is_waiting() && view.taken_over {
         // The machine was loading its files from the former owner, and its agent would look for that one.
-        Some(begin_boot(view, 0, vec![by(Verb::Resume)]))
+        Some(boot_again(view, 0))
     } else if node.provision_state.is_waiting() {
         Some(Next::Do(vec![Step::Expect(boot_max(view, &ramdisk))]))
+    } else if view.taken_over {
+        // The machine may have started, and its agent have used the token up.
+        Some(begin_boot(view, ramdisk.boots().saturating_sub(1)))
     } else {
         Some(boot_steps(view, &ramdisk).map_or_else(Next::Fail, Next::Do))
     }
@@ -126,23 +155,49 @@ pub(super) fn brought(view: NodeView<'_>) -> Option<Next> {
 }
 
 /// Writes down a new boot, so that any conductor can serve its files. `boots` have brought no agent.
-pub(super) fn begin_boot(view: NodeView<'_>, boots: u32, mut changes: Vec<NodeChange>) -> Next {
-    let mut info = view.node.driver_internal_info.to_map();
+pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
+    let node = view.node;
+    let mut info = node.driver_internal_info.to_map();
     Ramdisk::begin(&mut info, &view.context.chance, boots);
-    changes.push(NodeChange::InternalInfo(Json::from_map(&info)));
-    Next::Note(changes)
+    let resume = node.provision_state.is_waiting().then(|| by(Verb::Resume));
+    let boot = NodeChange::InternalInfo(Json::from_map(&info));
+    Next::Note(resume.into_iter().chain([boot]).collect())
 }
 
-/// Whether baton has the networks or the volumes of this machine changed.
-pub(super) fn is_connected(node: &NodeRecord, provided: Provided) -> bool {
-    let has_switch = provided.switches && &*node.interfaces.network == "ironic-networking";
-    has_switch || provided.has_networks(node) || provided.has_volumes(node)
+/// Boots a waiting machine again, unless somebody has switched it off: then it stays off.
+fn boot_again(view: NodeView<'_>, boots: u32) -> Next {
+    let error = "the machine was switched off while it booted the ramdisk, and stays off";
+    Next::Do(vec![Step::IfPower {
+        on: vec![Step::Then(begin_boot(view, boots))],
+        off: vec![Step::Then(Next::Fail(error.to_owned()))],
+    }])
+}
+
+/// Whether a former holder of the lock may have ended the agent that the record names.
+pub(super) fn may_be_gone(view: NodeView<'_>) -> bool {
+    let has_called = Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_some());
+    view.taken_over && has_called
 }
 
 /// Connects the machine to other networks and volumes; `None` where nobody changes them.
 pub(super) fn connect(view: NodeView<'_>, network: Network) -> Option<Step> {
-    is_connected(view.node, view.context.knobs.provided)
-        .then(|| ask(view, AgentCall::Connect(network)))
+    let connects = view.context.knobs.provided.connects(view.node);
+    connects.then(|| ask(view, AgentCall::Connect(network)))
+}
+
+/// Connects the machine to where its record says that it is. One attempt: the lock is not held while
+/// a service is away.
+pub(super) fn reconnect(view: NodeView<'_>) -> Option<Step> {
+    let (node, state) = (view.node, view.node.provision_state);
+    let network = match Flow::of(state) {
+        _ if state.is_deployed() => Network::Instance,
+        _ if ramdisk::is_left(node) && !state.is_failed() => Network::Ramdisk,
+        // It is held before its ramdisk is booted, or after that has ended.
+        Some(Flow::Deploy | Flow::Service) => Network::Instance,
+        Some(Flow::Clean) | None => Network::Nothing,
+    };
+    let connects = view.context.knobs.provided.connects(node);
+    connects.then(|| Step::ask(Call::Agent(AgentCall::Connect(network))))
 }
 
 /// Has the machine boot the ramdisk.
@@ -210,7 +265,7 @@ fn restart(
     device: BootDevice,
     persistent: bool,
 ) -> Vec<Step> {
-    let mut all = switch(view, PowerAction::Off, PowerState::Off);
+    let mut all = stop(view);
     all.extend(settings);
     match medium {
         Some(url) if device == BootDevice::UefiHttp => {
@@ -244,7 +299,7 @@ pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Step>> {
 }
 
 /// Switches the machine, and waits until it has done so.
-pub(super) fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState) -> Vec<Step> {
+fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState) -> Vec<Step> {
     let limit = view.context.knobs.change_timeout;
     vec![Step::power(action), Step::Await { state, limit }]
 }
@@ -264,19 +319,59 @@ fn order(node: &NodeRecord, device: BootDevice, persistent: bool) -> BootOrder {
     }
 }
 
-/// Switches the machine off, takes the ramdisk away, and connects the machine for what comes next.
-pub(super) fn end(view: NodeView<'_>, network: Network) -> Vec<Step> {
-    let mut all = switch(view, PowerAction::Off, PowerState::Off);
-    all.extend(eject(view.node));
-    all.extend(connect(view, network));
+/// Switches the machine off. One with `disable_power_off` runs on until it is restarted.
+pub(super) fn stop(view: NodeView<'_>) -> Vec<Step> {
+    if view.node.disable_power_off {
+        return Vec::new();
+    }
+    switch(view, PowerAction::Off, PowerState::Off)
+}
+
+/// The power state after [`stop`].
+pub(super) const fn stopped(node: &NodeRecord) -> PowerState {
+    if node.disable_power_off {
+        PowerState::On
+    } else {
+        PowerState::Off
+    }
+}
+
+/// Starts the machine after [`stop`].
+pub(super) fn start(view: NodeView<'_>) -> Vec<Step> {
+    let off = switch(view, PowerAction::On, PowerState::On);
+    if !view.node.disable_power_off {
+        return off;
+    }
+    let on = switch(view, PowerAction::Reset, PowerState::On);
+    vec![Step::IfPower { on, off }]
+}
+
+/// Ends what still runs after [`stop`], by a reboot, as Ironic does.
+pub(super) fn reboot_if_running(view: NodeView<'_>) -> Option<Step> {
+    view.node.disable_power_off.then(|| Step::IfPower {
+        on: switch(view, PowerAction::Reset, PowerState::On),
+        off: Vec::new(),
+    })
+}
+
+/// Stops the machine, takes the ramdisk away, and connects the machine for what comes next.
+pub(super) fn end(view: NodeView<'_>, network: Option<Network>) -> Vec<Step> {
+    let node = view.node;
+    let mut all = stop(view);
+    let has_agent = Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_some());
+    if node.disable_power_off && has_agent && network == Some(Network::Instance) {
+        all.push(ask(view, AgentCall::LockDown));
+    }
+    all.extend(eject(node));
+    all.extend(network.and_then(|network| connect(view, network)));
     all
 }
 
-/// Whether the last command was one of [`end`], and not the start of the machine.
-pub(super) fn was_ended(view: NodeView<'_>) -> bool {
-    let on = BmcCommand::Power(PowerAction::On);
-    view.announced().is_some_and(|write| write.command != on)
-        && Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_some())
+/// [`end`], where no instance is started afterwards.
+pub(super) fn shut_down(view: NodeView<'_>, network: Option<Network>) -> Vec<Step> {
+    let mut all = end(view, network);
+    all.extend(reboot_if_running(view));
+    all
 }
 
 /// Takes the medium out of the drive, if the machine has booted from one.
@@ -299,10 +394,6 @@ pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Step> {
     let step = if ramdisk_lasts { Step::Send } else { Step::Try };
     all.extend(boot_from(node, BootDevice::Disk, true).map(step));
     all
-}
-
-fn start(view: NodeView<'_>) -> Vec<Step> {
-    switch(view, PowerAction::On, PowerState::On)
 }
 
 /// How long an agent may be silent.
@@ -344,11 +435,11 @@ pub(super) fn ask(view: NodeView<'_>, call: AgentCall) -> Step {
 pub(super) fn silent(view: NodeView<'_>, seen: &str) -> Next {
     let boots = Ramdisk::of(view.node).map_or(BOOTS_MAX, |ramdisk| ramdisk.boots());
     if boots < BOOTS_MAX {
-        return begin_boot(view, boots, vec![by(Verb::Resume)]);
+        return boot_again(view, boots);
     }
     Next::Fail(format!(
         "Timeout reached while waiting for callback for node {}: the machine was booted {boots} times, and the deploy agent did \
-         not call. The last sign of it: {seen}",
+         not call. Last activity: {seen}",
         view.node.id
     ))
 }

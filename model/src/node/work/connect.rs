@@ -1,65 +1,19 @@
-//! Work that changes nothing but networks and volumes: for a VIF of a running instance, and after other work has failed.
+//! Work that attaches or detaches one VIF, and changes nothing else.
 
 use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent};
-use crate::command::NodeChange;
-use crate::hardware::Provided;
-use crate::machine::{AgentCall, Answer, Call, Network};
-use crate::node::cleanup;
+use crate::machine::Answer;
 use crate::node::edit::Refused;
-use crate::node::intent::Rewiring;
-use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
 
-/// What is added to `last_error` while the clean-up fails.
-const NOT_CLEANED_UP: &str =
-    " The machine may still have its former networks and volumes; baton keeps trying: ";
-
-/// Adds the mark for a clean-up to changes that end work early.
-pub(in crate::node) fn owe_clean_up(
-    node: &NodeRecord,
-    provided: Provided,
-    changes: &mut Vec<NodeChange>,
-) {
-    let ends = |change: &NodeChange| {
-        matches!(
-            change,
-            NodeChange::Provision {
-                verb: Verb::Fail | Verb::Abort,
-                ..
-            }
-        )
-    };
-    if !changes.iter().any(ends)
-        || !cleanup::would_be_needed(node)
-        || !agent::is_connected(node, provided)
-    {
-        return;
-    }
-    changes.insert(
-        0,
-        NodeChange::InternalInfo(node.driver_internal_info.clone()),
-    );
-    for change in changes {
-        if let NodeChange::InternalInfo(info) = change {
-            *info = cleanup::marked(info, true);
-        }
-    }
-}
-
-/// `last_error` as the failed work has left it.
-fn first_error(node: &NodeRecord) -> &str {
-    let error = node.last_error.as_deref().unwrap_or_default();
-    error
-        .split_once(NOT_CLEANED_UP)
-        .map_or(error, |(first, _)| first)
-}
-
 #[derive(Debug)]
-pub(in crate::node) struct Connect(pub(in crate::node) Rewiring);
+pub(super) struct Connect {
+    /// The VIF to detach; `None` to attach those of the record.
+    pub(super) detach: Option<Box<str>>,
+}
 
 impl WorkKind for Connect {
     fn check(&self, node: &NodeRecord, _: Rules) -> Result<(), Refused> {
-        if node.provision_state.is_deployed() {
+        if self.detach.is_some() || node.provision_state.is_deployed() {
             return Ok(());
         }
         let text = format!(
@@ -77,36 +31,18 @@ impl WorkKind for Connect {
         }
     }
 
-    /// One attempt: the lock is not held while a service is away.
     fn begin(&self, view: NodeView<'_>) -> Next {
-        // `apply` marks a node whose lock is broken without knowing the configuration.
-        if !agent::is_connected(view.node, view.context.knobs.provided) {
-            return self.end(view, None);
-        }
-        let network = if view.node.provision_state.is_deployed() {
-            Network::Instance
-        } else {
-            Network::Nothing
-        };
-        Next::Do(vec![Step::ask(Call::Agent(AgentCall::Connect(network)))])
+        Next::Do(Vec::from_iter(agent::reconnect(view)))
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
-        if self.0 != Rewiring::CleanUp {
-            return Next::Done(Vec::new());
-        }
-        let error = Some(first_error(view.node)).filter(|error| !error.is_empty());
-        Next::Done(vec![
-            NodeChange::InternalInfo(cleanup::marked(&view.node.driver_internal_info, false)),
-            NodeChange::LastError(error.map(Into::into)),
-        ])
+    fn end(&self, _: NodeView<'_>, _: Option<Answer>) -> Next {
+        Next::Done(Vec::new())
     }
 
-    fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
-        match &self.0 {
-            Rewiring::CleanUp => format!("{}{NOT_CLEANED_UP}{error}", first_error(node)),
-            Rewiring::Attach => format!("Unable to attach VIF: {error}"),
-            Rewiring::Detach(vif) => format!("Unable to detach VIF {vif}: {error}"),
+    fn failure(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+        match &self.detach {
+            None => format!("Unable to attach VIF: {error}"),
+            Some(vif) => format!("Unable to detach VIF {vif}: {error}"),
         }
     }
 

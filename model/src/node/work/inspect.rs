@@ -11,7 +11,7 @@ use crate::machine::{AgentCall, Answer, BootState, Call, Inventory, Network, Web
 use crate::node::boot;
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::inspected::{Evidence, Inspected};
-use crate::node::power::{PowerCause, PowerState};
+use crate::node::power::PowerCause;
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
 use crate::node::steps::forget_ramdisk;
@@ -35,7 +35,12 @@ impl WorkKind for Inspect {
     }
 
     fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        agent::opening(agent::left_over(view).into_iter().collect())
+        let uses_agent = &*view.node.interfaces.inspect == "agent";
+        agent::opening(if uses_agent {
+            agent::left_over(view)
+        } else {
+            Vec::new()
+        })
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
@@ -49,9 +54,9 @@ impl WorkKind for Inspect {
         }
         match inspect {
             "redfish" => Next::Do(vec![Step::ask(Call::ReadInventory)]),
-            // The agent had told all, and the result was not stored.
-            "agent" if view.taken_over && agent::was_ended(view) => {
-                agent::begin_boot(view, 0, Vec::new())
+            // The agent may have reported, and the result was not stored.
+            "agent" if agent::may_be_gone(view) && !agent::stays(view) => {
+                agent::begin_boot(view, 0)
             }
             "agent" => agent::bring(view).unwrap_or_else(|| {
                 let inventory = agent::ask(view, AgentCall::ReadInventory);
@@ -80,10 +85,6 @@ impl WorkKind for Inspect {
     fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         format!("Failed to inspect node {}: {error}", node.id)
     }
-
-    fn failed(&self, node: &NodeRecord, _: &str) -> Vec<NodeChange> {
-        forget_ramdisk(node).into_iter().collect()
-    }
 }
 
 /// What is done to the machine when its agent has told all.
@@ -94,7 +95,7 @@ fn leave(view: NodeView<'_>) -> Vec<Step> {
         let network = agent::connect(view, Network::Nothing);
         agent::eject(view.node).into_iter().chain(network).collect()
     } else {
-        agent::end(view, Network::Nothing)
+        agent::shut_down(view, Some(Network::Nothing))
     }
 }
 
@@ -147,10 +148,11 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         ..BootState::default()
     };
     changes.extend(boot::change(node, boots));
-    if let Some(forgotten) = forget_ramdisk(node).filter(|_| !agent::stays(view)) {
+    let has_ended = &*node.interfaces.inspect == "agent" && !agent::stays(view);
+    if let Some(forgotten) = forget_ramdisk(node).filter(|_| has_ended) {
         changes.push(forgotten);
         if !options.leaves_on {
-            changes.push(view.power(Some(PowerState::Off), PowerCause::Step));
+            changes.push(view.power(Some(agent::stopped(node)), PowerCause::Step));
         }
     }
     if findings.calls.is_empty() {

@@ -15,6 +15,7 @@ use crate::node::bios;
 use crate::node::jobs::firmware::{self, Update};
 use crate::node::jobs::{self, Current, JobStep, Jobs, Planned, Stage, foreign, layout, volumes};
 use crate::node::power::{PowerCause, PowerRequest, PowerState};
+use crate::node::ramdisk::Ramdisk;
 use crate::node::steps::{self, Kind, Progress};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -110,7 +111,9 @@ impl<'a> Run<'a> {
         let steps = match (current.stage, first) {
             (Stage::Fetch, Planned::Update(update)) => vec![fetch(update)],
             (Stage::Fetch | Stage::Look, _) => vec![poll(Call::ReadFirmware, READY_LIMIT)],
-            (Stage::Send, _) if self.is_announced() => return Ok(self.enter(Stage::Verify)),
+            (Stage::Send, _) if jobs::is_announced(self.view.node, current.id) => {
+                return Ok(self.enter(Stage::Verify));
+            }
             (Stage::Send, _) => {
                 let job = Box::new((current.id, self.job(first)?));
                 vec![Step::Send(BmcCommand::Job(job))]
@@ -139,11 +142,6 @@ impl<'a> Run<'a> {
     pub(super) fn may_flash(&self) -> bool {
         self.kind == JobStep::Firmware
             && matches!(self.jobs.current.stage, Stage::Watch | Stage::Verify)
-    }
-
-    fn is_announced(&self) -> bool {
-        let announced = self.view.announced().map(|write| &write.command);
-        matches!(announced, Some(BmcCommand::Job(numbered)) if numbered.0 == self.jobs.current.id)
     }
 
     fn awaits_restart(&self) -> bool {
@@ -386,7 +384,7 @@ impl<'a> Run<'a> {
                 current.is_confirmed =
                     matches!(told, Some(Answer::Task(task)) if task.state == TaskState::Done);
                 (current.stage, current.was_restarted) = (Stage::Start, true);
-                if steps::needs_agent_again(self.view.node, self.flow) {
+                if Ramdisk::of(self.view.node).is_some() {
                     self.step["reboot_requested"] = true.into();
                 }
                 let off = self.switched(PowerState::Off);
@@ -403,7 +401,7 @@ impl<'a> Run<'a> {
             }
             (Stage::Verify, _) if matches!(first, Planned::Job(_)) => self.finished(Vec::new()),
             (Stage::Fetch | Stage::Look | Stage::Verify, _) => {
-                Next::Fail("Internal error: unexpected answer".to_owned())
+                Next::Fail("Internal error: unexpected response".to_owned())
             }
         }
     }

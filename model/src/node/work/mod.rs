@@ -9,6 +9,7 @@
 
 mod adopt;
 mod agent;
+mod clean_up;
 mod command;
 mod connect;
 mod contact;
@@ -23,14 +24,15 @@ mod steps;
 mod tear_down;
 mod verify;
 
-pub(super) use connect::{Connect, owe_clean_up};
+pub(super) use agent::WORK_LIMIT;
+pub(super) use clean_up::CleanUp;
 pub(super) use contact::Contact;
 pub use engine::can_be_handed_over;
 pub(super) use engine::{Hands, RETRY_AFTER, Turn, Work, WorkEvent};
 use refusal::{NotTaken, Remedy};
 
 use super::edit::Refused;
-use super::intent::{BmcWrite, IntentKind};
+use super::intent::{BmcWrite, IntentKind, Rewiring};
 use super::interface::{Context, ReadError};
 use super::knobs::Knobs;
 use super::power::{PowerCause, PowerRequest, PowerState};
@@ -38,7 +40,7 @@ use super::provision::{ProvisionState, Verb};
 use super::record::NodeRecord;
 use super::relatives::{Parent, Relatives};
 use super::steps::Flow;
-use crate::command::NodeChange;
+use crate::command::{NodeChange, by};
 use crate::env::Mono;
 use crate::hardware::Provided;
 use crate::json::Json;
@@ -107,8 +109,8 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// How a failure reads in `last_error`. `reading`: the machine could not be read.
     fn failure(&self, node: &NodeRecord, error: &str, reading: bool) -> String;
 
-    /// What a failure changes besides `last_error` and the provision state.
-    fn failed(&self, _: &NodeRecord, _reason: &str) -> Vec<NodeChange> {
+    /// What a failure changes besides `last_error`. Not for provision work: `node::early_end` ends that.
+    fn failed(&self, _: &NodeRecord) -> Vec<NodeChange> {
         Vec::new()
     }
 
@@ -159,7 +161,11 @@ fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKin
             caller,
         } => Some(Arc::new(power::Power::new(*request, *timeout_s, *caller))),
         IntentKind::Command(command) => Some(Arc::new(command::OneCommand(command.clone()))),
-        IntentKind::Connect(why) => Some(Arc::new(Connect(why.clone()))),
+        IntentKind::Connect(Rewiring::CleanUp) => Some(Arc::new(CleanUp)),
+        IntentKind::Connect(Rewiring::Attach) => Some(Arc::new(connect::Connect { detach: None })),
+        IntentKind::Connect(Rewiring::Detach(vif)) => Some(Arc::new(connect::Connect {
+            detach: Some(vif.clone()),
+        })),
         IntentKind::Provision { .. } => in_state(state, None),
     }
 }
@@ -270,6 +276,11 @@ impl<'a> NodeView<'a> {
         self.node.intent.as_ref()?.write.as_ref()
     }
 
+    /// Whether the last command of this work has switched the machine on, or restarted it.
+    fn has_started_machine(&self) -> bool {
+        self.announced().and_then(|write| write.command.leads_to()) == Some(PowerReading::On)
+    }
+
     /// See [`WorkKind::patience`].
     fn usual_patience(&self) -> Duration {
         if self.announced().is_some() {
@@ -327,6 +338,10 @@ pub(super) enum Step {
     Await { state: PowerState, limit: Duration },
     /// Wait until the deploy agent calls, at most so long.
     Expect(Duration),
+    /// Read the power state, and take the steps for it before those that are left.
+    IfPower { on: Vec<Step>, off: Vec<Step> },
+    /// Continue like this.
+    Then(Next),
     /// Let time pass.
     Settle(Duration),
     /// Switch other machines, at most so long.
@@ -368,7 +383,7 @@ impl Step {
 }
 
 /// How a piece of work goes on.
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Next {
     /// With the next step.
     GoOn,
@@ -380,20 +395,6 @@ pub(super) enum Next {
     Done(Vec<NodeChange>),
     /// It has failed, for this reason.
     Fail(String),
-}
-
-/// Nobody knows the power state, so none is enforced.
-const fn power_unknown() -> NodeChange {
-    NodeChange::Power {
-        state: None,
-        cause: PowerCause::Step,
-        notify: false,
-    }
-}
-
-/// A move of the provision state.
-const fn by(verb: Verb) -> NodeChange {
-    NodeChange::Provision { verb, target: None }
 }
 
 /// Refuses what Ironic does not do to a node in maintenance.

@@ -40,7 +40,7 @@ pub(super) fn plan(
         (_, PowerRequest::On) => vec![Step::power(On), on],
         (_, PowerRequest::Off) => vec![Step::power(Off), off],
         (_, PowerRequest::SoftOff) => vec![Step::power(SoftOff), wait(PowerState::Off, soft)],
-        (_, PowerRequest::Reboot) if node.disable_power_off => {
+        (_, PowerRequest::Reboot) if node.disable_power_off && seen != Some(PowerState::Off) => {
             vec![Step::power(Reset), Step::Settle(RESET_SETTLE), on]
         }
         (PowerDriver::Ipmi, PowerRequest::SoftReboot) if node.disable_power_off => {

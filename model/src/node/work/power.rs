@@ -1,6 +1,8 @@
 //! Power changes: a user's request, or power sync that forces the recorded state. `plan` has the commands of each driver.
 
-use super::{LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, plan};
+use super::{
+    LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, plan,
+};
 use crate::command::NodeChange;
 use crate::hardware::{PowerDriver, fake, supported_power_requests};
 use crate::machine::{Answer, BmcCommand, Call, PowerAction};
@@ -9,8 +11,12 @@ use crate::node::edit::Refused;
 use crate::node::intent::BmcWrite;
 use crate::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use crate::node::provision::ProvisionState;
+use crate::node::ramdisk::Ramdisk;
 use crate::node::record::NodeRecord;
 use crate::node::relatives::{Relatives, parent_in_maintenance};
+use crate::node::safety;
+use crate::node::steps::Flow;
+use crate::node::unfinished::{Suspended, Unfinished};
 use crate::planted::planted;
 use std::time::Duration;
 
@@ -94,6 +100,26 @@ impl Power {
         Next::Done(changes)
     }
 
+    /// What a request does to other work on the node.
+    fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
+        let node = view.node;
+        // The request has the last word on the power, not a clean-up that has yet to run.
+        let mut left = Unfinished {
+            power: None,
+            ..node.unfinished
+        };
+        if node.provision_state.is_waiting() && self.request != PowerRequest::On {
+            let runs_step = left.suspended.is_some()
+                && Flow::of(node.provision_state).is_some()
+                && Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_some());
+            if !runs_step {
+                return agent::revoke(view);
+            }
+            left.suspended = Some(Suspended::Fail);
+        }
+        Vec::from_iter(left.change(node, view.context.level))
+    }
+
     /// The restart that a former holder had announced last, if this is to be a restart: the machine may be in it.
     fn interrupted(self, view: NodeView<'_>) -> Option<&BmcWrite> {
         let write = view.announced()?;
@@ -165,13 +191,10 @@ impl WorkKind for Power {
             );
             return Err(Refused::new(400, text));
         }
-        if node.disable_power_off && matches!(request, PowerRequest::Off | PowerRequest::SoftOff) {
-            let text = format!(
-                "Failed to set node power state to {request}. The flag disable_power_off is set on node {}.",
-                node.id
-            );
-            return Err(Refused::new(409, text));
+        if request.target() == PowerState::Off {
+            safety::check_power_off(node, request)?;
         }
+        safety::check_not_writing(node, self.caller)?;
         plan::plan(node, request, None, None, &Default::default()).map(drop)
     }
 
@@ -194,6 +217,7 @@ impl WorkKind for Power {
         let mut changes = vec![NodeChange::TargetPower(Some(target))];
         if !self.is_by_sync() {
             changes.push(NodeChange::LastError(None));
+            changes.extend(self.interrupts(view));
         }
         LockEntry {
             limit,
@@ -270,7 +294,7 @@ impl WorkKind for Power {
         format!("Failed to change power state to '{target}' by '{request}': {error}")
     }
 
-    fn failed(&self, _: &NodeRecord, _: &str) -> Vec<NodeChange> {
+    fn failed(&self, _: &NodeRecord) -> Vec<NodeChange> {
         vec![NodeChange::TargetPower(None)]
     }
 }

@@ -47,6 +47,11 @@ fn forget(node: &NodeRecord, password: Option<&Value>) -> Vec<NodeChange> {
         .collect()
 }
 
+/// Whether the agent has yet to confirm the password.
+fn has_password(node: &NodeRecord) -> bool {
+    node.instance_info.to_map().contains_key(HASHED_PASSWORD)
+}
+
 fn with_password(node: &NodeRecord, password: Option<&Value>) -> NodeChange {
     let mut info = node.instance_info.to_map();
     match password {
@@ -71,16 +76,12 @@ impl WorkKind for Rescue {
             Next::Fail(error)
         } else if &*view.node.interfaces.rescue == "fake" {
             self.end(view, None)
+        } else if has_password(view.node) && agent::may_be_gone(view) {
+            // Once the agent has the password it does not answer any more.
+            agent::begin_boot(view, 0)
         } else {
             agent::bring(view).unwrap_or_else(|| {
-                // Once the agent has the password it does not answer any more.
-                let is_set = !view
-                    .node
-                    .instance_info
-                    .to_map()
-                    .contains_key(HASHED_PASSWORD)
-                    || view.taken_over && agent::was_ended(view);
-                let login = (!is_set).then(|| agent::ask(view, AgentCall::Rescue));
+                let login = has_password(view.node).then(|| agent::ask(view, AgentCall::Rescue));
                 // Its user logs in from his own network.
                 let home = agent::connect(view, Network::Instance);
                 Next::Do(
@@ -117,10 +118,6 @@ impl WorkKind for Rescue {
     fn failure(&self, _: &NodeRecord, error: &str, _: bool) -> String {
         format!("Failed to rescue: {error}")
     }
-
-    fn failed(&self, node: &NodeRecord, _: &str) -> Vec<NodeChange> {
-        forget(node, None)
-    }
 }
 
 impl WorkKind for Unrescue {
@@ -139,7 +136,7 @@ impl WorkKind for Unrescue {
         } else if &*view.node.interfaces.rescue == "fake" {
             Next::Done(vec![by(Verb::Done)])
         } else {
-            let mut steps = agent::end(view, Network::Instance);
+            let mut steps = agent::end(view, Some(Network::Instance));
             steps.extend(agent::start_instance(view));
             Next::Do(steps)
         }

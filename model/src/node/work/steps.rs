@@ -12,6 +12,7 @@ use crate::json::Json;
 use crate::machine::{AgentCall, AgentSteps, Answer, BmcCommand, Call, Network};
 use crate::node::bios;
 use crate::node::boot::unsupported;
+use crate::node::early_end::aborted;
 use crate::node::edit::Refused;
 use crate::node::power::{PowerCause, PowerRequest, PowerState};
 use crate::node::provision::Verb;
@@ -22,6 +23,7 @@ use crate::node::relatives::Relatives;
 use crate::node::steps::{
     self, BiosChange, Flow, Kind as StepKind, Progress, Resume, forget_ramdisk,
 };
+use crate::node::unfinished;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -44,9 +46,17 @@ impl Steps {
 
     /// The steps of the node's power driver for a request.
     fn power(view: NodeView<'_>, request: PowerRequest) -> Result<Vec<Step>, String> {
-        let seen = view.node.power_state;
-        let steps = plan::plan(view.node, request, None, seen, view.context.knobs);
-        steps.map_err(|refused| refused.text.into())
+        let from = |state| {
+            let steps = plan::plan(view.node, request, None, Some(state), view.context.knobs);
+            steps.map_err(|refused| String::from(refused.text))
+        };
+        // How to reboot depends on the power state, and after a takeover the record may be behind.
+        let (on, off) = (from(PowerState::On)?, from(PowerState::Off)?);
+        Ok(if on == off {
+            on
+        } else {
+            vec![Step::IfPower { on, off }]
+        })
     }
 
     /// A change of BIOS settings: unless they are as wanted already, it is told, the machine restarts, and they are read back.
@@ -73,6 +83,10 @@ impl Steps {
         let node = view.node;
         let knobs = view.context.knobs;
         if !node.automated_clean.unwrap_or(knobs.automated_clean) {
+            if ramdisk::is_left(node) && !self.leaves_agent(view) {
+                // Without steps it still ends the ramdisk that earlier work has left.
+                return Next::Note(Progress::of(node, Flow::Clean).begin(Vec::new()));
+            }
             Next::Done(vec![by(Self::way_out(node))])
         } else if let Some(runbooks) = &knobs.cleaning_runbooks
             && let Some(written) = runbooks
@@ -95,7 +109,7 @@ impl Steps {
                 Next::Fail(why) => {
                     let why = why.trim_end_matches('.');
                     Next::Fail(format!(
-                        "{why}. To do without cleaning, set automated_clean to false"
+                        "{why}. To skip cleaning, set automated_clean to false"
                     ))
                 }
                 next => next,
@@ -127,45 +141,60 @@ impl Steps {
     /// What follows `changes`, which are what the running step has brought.
     fn next(&self, view: NodeView<'_>, mut changes: Vec<NodeChange>) -> Next {
         let node = view.node;
+        if steps::is_to_end(node, self.flow) {
+            changes.extend(aborted(node, view.context.means()));
+            return Next::Done(changes);
+        }
         if node.provision_state.is_waiting() {
             changes.insert(0, by(Verb::Resume));
-        }
-        if steps::is_to_end(node, self.flow) {
-            changes.extend(steps::ended_by_request(node, self.flow));
-            return Next::Done(changes);
         }
         let mut progress = Progress::of(node, self.flow);
         let step = progress.running().cloned();
         let kind = step
             .as_ref()
             .and_then(|step| steps::kind(node, self.flow, step));
-        let ramdisk = Ramdisk::of(node);
-        if let (Some(StepKind::Agent), Some(ramdisk)) = (kind, &ramdisk) {
+        if let (Some(StepKind::Agent), Some(ramdisk)) = (kind, Ramdisk::of(node)) {
             ramdisk.note_step(progress.info());
         }
-        let reboots = step.is_some_and(|step| step["reboot_requested"] == true);
-        let ends = matches!(kind, Some(StepKind::EndRamdisk | StepKind::LiveMedium));
-        if ends || reboots && progress.next().is_some() {
-            // The next step that needs the agent boots it anew. After the last one the machine is switched off anyway.
-            ramdisk::forget(progress.info());
+        let has_ended = matches!(kind, Some(StepKind::EndRamdisk | StepKind::LiveMedium));
+        let mut token = Vec::new();
+        if has_ended {
+            token.extend(forget_ramdisk(node));
+            token.extend(agent::set_left(view, false));
+        } else if step
+            .as_ref()
+            .is_some_and(|step| self.has_stopped_agent(view, step))
+        {
+            token = agent::revoke(view);
         }
-        let next = progress.next().map(|(index, _)| index);
-        if let Some(index) = next {
-            changes.extend(progress.enter(index));
+        if let Some(index) = progress.next().map(|(index, _)| index) {
+            changes.extend(progress.enter(index).into_iter().chain(token));
             return Next::Note(changes);
         }
-        match (ramdisk, kind) {
-            (None, _) => {}
-            (Some(_), Some(_)) if ends => {}
-            (Some(_), Some(_)) => {
-                changes.extend(progress.pause());
+        if ramdisk::is_left(node) && !has_ended {
+            if step.is_some() {
+                // The last step is stored as done first, so that nobody repeats it.
+                changes.extend(progress.pause().into_iter().chain(token));
                 return Next::Note(changes);
             }
-            // The last step is written down as done.
-            (Some(_), None) if self.leaves_agent(view) => {}
-            (Some(_), None) => return Next::Do(Self::end_ramdisk(view, self.flow)),
+            if !self.leaves_agent(view) {
+                return Next::Do(self.end_ramdisk(view));
+            }
         }
         self.finish(view, changes)
+    }
+
+    /// Whether the step that has just run has restarted the machine, or switched it off.
+    fn has_stopped_agent(&self, view: NodeView<'_>, step: &Value) -> bool {
+        let has_stopped = match steps::kind(view.node, self.flow, step) {
+            Some(StepKind::Bios(_)) => view.has_started_machine(),
+            Some(StepKind::Power(request)) => request != PowerRequest::On,
+            _ => step["reboot_requested"] == true,
+        };
+        // Below feature level 3 only a token shows that there is a ramdisk to end.
+        has_stopped
+            && (view.context.level >= unfinished::LEVEL
+                || steps::needs_agent_again(view.node, self.flow))
     }
 
     /// Whether the machine goes on running the agent after this flow.
@@ -177,13 +206,13 @@ impl Steps {
     fn finish(&self, view: NodeView<'_>, mut changes: Vec<NodeChange>) -> Next {
         let node = view.node;
         let is_cleaning = self.flow == Flow::Clean;
-        if let Some(forgotten) = forget_ramdisk(node).filter(|_| !self.leaves_agent(view)) {
-            let state = if is_cleaning {
-                PowerState::Off
-            } else {
-                PowerState::On
-            };
-            changes.extend([view.power(Some(state), PowerCause::Step), forgotten]);
+        match Ramdisk::of(node) {
+            Some(ramdisk) if self.leaves_agent(view) => {
+                let mut info = node.driver_internal_info.to_map();
+                ramdisk.forget_list(&mut info);
+                changes.push(NodeChange::InternalInfo(Json::from_map(&info)));
+            }
+            _ => changes.extend(forget_ramdisk(node)),
         }
         changes.push(by(if is_cleaning && steps::is_manual(node) {
             Verb::Manage
@@ -210,7 +239,8 @@ impl Steps {
             (None, Some(ramdisk)) => ramdisk,
             (next, _) => return next.unwrap_or(Next::GoOn),
         };
-        let Some(version) = ramdisk.listed(self.flow) else {
+        // Automated cleaning gets its steps from the response, so it always asks.
+        let Some(version) = ramdisk.listed(self.flow).filter(|_| !self.makes_list(node)) else {
             let list = AgentCall::ListSteps(self.flow);
             return Next::Do(vec![agent::ask(view, list)]);
         };
@@ -231,18 +261,13 @@ impl Steps {
         }
     }
 
-    /// Switches the machine off, and lets it boot from its disk; after a service it does so at once.
-    fn end_ramdisk(view: NodeView<'_>, flow: Flow) -> Vec<Step> {
-        let network = match flow {
-            Flow::Clean => Network::Nothing,
-            Flow::Deploy | Flow::Service => Network::Instance,
-        };
-        let mut all = agent::end(view, network);
-        match flow {
-            Flow::Clean => {}
-            Flow::Deploy => all.extend(agent::boot_disk(view.node)),
-            Flow::Service => all.extend(agent::start_instance(view)),
+    /// Ends the ramdisk after the last step, and starts the instance if there is one.
+    fn end_ramdisk(&self, view: NodeView<'_>) -> Vec<Step> {
+        if self.flow == Flow::Clean {
+            return agent::shut_down(view, Some(Network::Nothing));
         }
+        let mut all = agent::end(view, Some(Network::Instance));
+        all.extend(agent::start_instance(view));
         all
     }
 
@@ -315,13 +340,17 @@ impl WorkKind for Steps {
         } else {
             LockEntry::provision
         };
-        let left_over = agent::left_over(view).filter(|_| !goes_on);
+        let left_over = if goes_on {
+            Vec::new()
+        } else {
+            agent::left_over(view)
+        };
         let mut node = view.node.clone();
-        if left_over.is_some() {
+        if !left_over.is_empty() {
             ramdisk::leave(&mut node);
         }
         let Some((verb, arguments)) = &self.asked else {
-            return entry(left_over.into_iter().collect());
+            return entry(left_over);
         };
         let limits = &view.context.knobs.limits;
         let limited = match verb {
@@ -364,7 +393,11 @@ impl WorkKind for Steps {
             Some(kind @ (StepKind::Ramdisk | StepKind::Agent | StepKind::FinishDisk)) => {
                 return self.with_agent(view, kind, &step);
             }
-            Some(StepKind::EndRamdisk) => Ok(Self::end_ramdisk(view, self.flow)),
+            Some(StepKind::EndRamdisk) => {
+                let mut all = agent::end(view, Some(Network::Instance));
+                all.extend(agent::boot_disk(node));
+                Ok(all)
+            }
             Some(StepKind::LiveMedium) => agent::check_level(view).and_then(|()| {
                 agent::boot_live(view).ok_or_else(|| "the instance has no boot_iso".to_owned())
             }),
@@ -372,6 +405,12 @@ impl WorkKind for Steps {
             Some(StepKind::Instant) => Ok(vec![plan::fake_call(node, view.context.knobs)]),
             Some(StepKind::Wait(seconds)) => {
                 Ok(vec![Step::Settle(Duration::from_secs(u64::from(seconds)))])
+            }
+            // The machine was not switched off, so it still runs the ramdisk.
+            Some(StepKind::Power(_))
+                if node.disable_power_off && steps::name(&step) == "deploy.boot_instance" =>
+            {
+                Ok(agent::start(view))
             }
             Some(StepKind::Power(request)) => Self::power(view, request),
             Some(StepKind::Children(request)) => {
@@ -456,13 +495,18 @@ impl WorkKind for Steps {
             );
         if needs_agent && ramdisk.is_none() {
             // The image is ready.
-            return agent::begin_boot(view, 0, Vec::new());
+            return agent::begin_boot(view, 0);
         }
         if let Some(next) = agent::brought(view).filter(|_| needs_agent) {
             return next;
         }
         let Some(step) = step else {
-            return self.finish(view, Vec::new());
+            // The ramdisk was ended.
+            let state = match self.flow {
+                Flow::Clean => agent::stopped(node),
+                Flow::Deploy | Flow::Service => PowerState::On,
+            };
+            return self.finish(view, vec![view.power(Some(state), PowerCause::Step)]);
         };
         let mut learnt = Vec::new();
         match kind {
@@ -473,8 +517,8 @@ impl WorkKind for Steps {
                 if let Some(Answer::Firmware(found)) = told {
                     learnt.extend(bios::findings(node, found));
                 }
-                // Something was sent, so the machine was restarted.
-                if view.announced().is_some() {
+                // Unless the settings were as wanted already, the machine was restarted.
+                if view.has_started_machine() {
                     learnt.push(view.power(Some(PowerState::On), PowerCause::Step));
                 }
             }
@@ -488,7 +532,7 @@ impl WorkKind for Steps {
                 }
             }
             Some(StepKind::EndRamdisk) => {
-                learnt.push(view.power(Some(PowerState::Off), PowerCause::Step));
+                learnt.push(view.power(Some(agent::stopped(node)), PowerCause::Step));
             }
             Some(
                 StepKind::Ramdisk
@@ -544,12 +588,11 @@ impl WorkKind for Steps {
             .map_or_else(|| "(none)".to_owned(), steps::name);
         match self.flow {
             Flow::Deploy => format!("Deploy step {step} failed: {error}."),
+            _ if progress.running().is_some() && !steps::has_begun(node, self.flow) => {
+                format!("Node {} failed before step {step}: {error}", node.id)
+            }
             Flow::Clean | Flow::Service => format!("Node {} failed step {step}: {error}", node.id),
         }
-    }
-
-    fn failed(&self, node: &NodeRecord, reason: &str) -> Vec<NodeChange> {
-        steps::failed(node, reason)
     }
 
     fn lost(&self, node: &NodeRecord) -> Option<String> {

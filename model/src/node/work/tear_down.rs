@@ -3,22 +3,26 @@
 use super::{LockEntry, Next, NodeView, Rules, Step, StepAnswer, WorkKind, agent, by};
 use crate::command::{LimitedWork, NodeChange};
 use crate::console;
-use crate::hardware::{PowerDriver, fake};
-use crate::machine::{Answer, Call, Network, PowerAction};
+use crate::hardware::{PowerDriver, Slot, Validation, fake, validate};
+use crate::json::Json;
+use crate::machine::{Answer, Call, Network};
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
-use crate::node::steps::{end_lease, forget_ramdisk};
+use crate::node::steps::end_lease;
 
 #[derive(Debug)]
 pub(super) struct TearDown;
 
 /// Cleaning follows, under the same lock.
 fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
-    let mut changes = end_lease(view.node);
-    changes.extend(forget_ramdisk(view.node));
+    let mut info = view.node.driver_internal_info.to_map();
+    let mut changes = Vec::from_iter(end_lease(&mut info));
+    changes.extend(agent::set_left(view, false));
     changes.extend([
+        NodeChange::InternalInfo(Json::from_map(&info)),
+        NodeChange::ForgetRamdisk,
         view.power(state, PowerCause::Step),
         NodeChange::ForgetInstance,
         by(Verb::Clean),
@@ -27,8 +31,18 @@ fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
 }
 
 impl WorkKind for TearDown {
-    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
-        Ok(())
+    /// A tear-down that fails forgets the instance, so one that cannot reach the machine must not begin.
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
+        match validate(node, Slot::Power, rules.provided) {
+            Validation::Bad(reason) if PowerDriver::of(node).has_bmc() => {
+                let text = format!(
+                    "Failed to validate power driver interface for node {}. Can not delete instance. Error: {reason}",
+                    node.id
+                );
+                Err(Refused::new(400, text))
+            }
+            Validation::Good | Validation::Bad(_) => Ok(()),
+        }
     }
 
     fn opening(&self, view: NodeView<'_>) -> LockEntry {
@@ -41,7 +55,8 @@ impl WorkKind for TearDown {
         // Whoever knows its port must not get to the next tenant. Ironic does the same.
         let console = console::is_enabled(view.node)
             .then_some(NodeChange::Edit(NodeEdit::ConsoleEnabled(false)));
-        LockEntry::provision(limit.into_iter().chain(console).collect())
+        let changes = limit.into_iter().chain(console).chain(agent::revoke(view));
+        LockEntry::provision(changes.collect())
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
@@ -57,29 +72,21 @@ impl WorkKind for TearDown {
     fn heard(&self, view: NodeView<'_>, heard: StepAnswer<'_>) -> Result<Next, Box<str>> {
         let mut steps = Vec::new();
         if heard.power() != Some(PowerState::Off) {
-            steps = agent::switch(view, PowerAction::Off, PowerState::Off);
+            steps = agent::stop(view);
         }
         // Cleaning will not know any more what the instance has asked for.
         steps.extend(agent::firmware(view.node, false));
-        if &*view.node.interfaces.deploy == "ramdisk" {
-            steps.extend(agent::eject(view.node));
-        }
+        steps.extend(agent::eject(view.node));
         steps.extend(agent::connect(view, Network::Nothing));
+        steps.extend(agent::reboot_if_running(view));
         Ok(Next::Do(steps))
     }
 
     fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
-        forget_instance(view, Some(PowerState::Off))
+        forget_instance(view, Some(agent::stopped(view.node)))
     }
 
     fn failure(&self, _: &NodeRecord, error: &str, _: bool) -> String {
         format!("Failed to tear down: {error}")
-    }
-
-    /// The instance is gone from here however its machine took it (Ironic clears it in a `finally`).
-    fn failed(&self, node: &NodeRecord, _: &str) -> Vec<NodeChange> {
-        let mut changes = end_lease(node);
-        changes.push(NodeChange::ForgetInstance);
-        changes
     }
 }

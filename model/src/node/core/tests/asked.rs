@@ -104,7 +104,7 @@ fn a_network_that_baton_cannot_switch_is_refused() {
 }
 
 #[test]
-fn a_node_that_could_not_be_used_is_not_adopted() {
+fn adoption_needs_no_ramdisk_but_the_medium_of_a_live_instance() {
     let adopted = |edit: fn(&mut NodeRecord)| {
         let mut world = World::deployable(|node| {
             node.provision_state = ProvisionState::Manageable;
@@ -121,8 +121,7 @@ fn a_node_that_could_not_be_used_is_not_adopted() {
         info.remove("deploy_ramdisk");
         node.driver_info = Json::from_map(&info);
     });
-    assert_eq!(state, ProvisionState::AdoptFailed);
-    assert!(error.contains("deploy_ramdisk"), "{error}");
+    assert_eq!(state, ProvisionState::Active, "{error}");
     let (state, error) = adopted(|node| node.interfaces.deploy = "ramdisk".into());
     assert_eq!(state, ProvisionState::AdoptFailed);
     assert!(error.contains("boot_iso"), "{error}");

@@ -76,7 +76,7 @@ impl Agent {
                 return Err(ReadError::Agent(AgentFailure { text, is_final }));
             }
             AgentCall::Connect(network) => self.connected.push(*network),
-            AgentCall::FindVif(_) => {}
+            AgentCall::FindVif(_) | AgentCall::LockDown => {}
             AgentCall::CallWeb(_) => {
                 self.web_calls += 1;
                 match self.fails {

@@ -210,7 +210,7 @@ fn a_machine_that_cannot_be_told_what_to_boot_is_not_started() {
     assert_eq!(world.state(), ProvisionState::DeployFailed);
     let error = world.last_error();
     assert!(
-        error.contains("cannot be told to boot from cdrom"),
+        error.contains("boot device cannot be set to cdrom"),
         "{error}"
     );
     assert!(!world.acted.contains(&ON), "{:?}", world.acted);

@@ -113,7 +113,7 @@ fn a_machine_that_can_not_be_forced_is_given_up_with_ironics_words() {
 
 #[test]
 fn a_silent_or_ignorant_bmc_is_given_up_with_its_last_words() {
-    let unknown = "the BMC answers but does not know the power state".to_owned();
+    let unknown = "the BMC responds but reports no power state".to_owned();
     let silent = dead().map(drop).expect_err("dead").to_string();
     for (bmc, words) in [(dead(), silent), (Ok(PowerReading::Unknown), unknown)] {
         let mut world = World::new(|_| {});

@@ -3,10 +3,10 @@
 use super::{Doing, Hands, RETRY_AFTER, Turn, Work};
 use crate::env::Mono;
 use crate::ids::Ticket;
-use crate::machine::{AgentCall, Answer, BmcCommand, Call, ErrorClass, PowerRead};
+use crate::machine::{AgentCall, Answer, BmcCommand, Call, ErrorClass, PowerRead, PowerReading};
 use crate::node::interface::ReadError;
 use crate::node::power::PowerState;
-use crate::node::work::StepAnswer;
+use crate::node::work::{Step, StepAnswer};
 use std::time::Duration;
 
 /// While waiting for a power state, the first poll comes this soon.
@@ -250,6 +250,16 @@ impl Work {
         if self.connects() {
             // It tells nothing of the machine.
             self.trouble = None;
+            return self.advance(hands);
+        }
+        if let Answer::Power(read) = &answer
+            && let Some(Step::IfPower { on, off }) = self
+                .steps
+                .pop_front_if(|step| matches!(step, Step::IfPower { .. }))
+        {
+            let is_off = matches!(read.power, PowerReading::Off | PowerReading::PoweringOff);
+            let chosen = if is_off { off } else { on };
+            self.steps = chosen.into_iter().chain(self.steps.drain(..)).collect();
             return self.advance(hands);
         }
         let heard = StepAnswer {

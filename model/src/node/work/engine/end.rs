@@ -3,14 +3,14 @@
 use super::{Doing, Hands, Turn, Work};
 use crate::command::NodeChange;
 use crate::env::Mono;
-use crate::hardware::PowerDriver;
 use crate::machine::{Answer, Call};
+use crate::node::cleanup;
+use crate::node::early_end::{Cause, end_early};
 use crate::node::edit::Refused;
 use crate::node::intent::IntentKind;
 use crate::node::interface::Note;
 use crate::node::power::{PowerCause, PowerState};
-use crate::node::provision::Verb;
-use crate::node::work::{Step, by};
+use crate::node::work::Step;
 
 impl Work {
     /// The entry that releases the lock and records the result.
@@ -34,41 +34,45 @@ impl Work {
         Turn::Close(changes)
     }
 
-    /// The work has failed. `reading`: the machine could not be read.
+    /// The work gives up without a result. `reading`: the machine could not be read.
     pub(super) fn fail(&mut self, error: &str, reading: bool, hands: &mut Hands<'_>) -> Turn {
+        self.fail_by(Cause::Timeout, error, reading, hands)
+    }
+
+    pub(super) fn fail_by(
+        &mut self,
+        cause: Cause,
+        error: &str,
+        reading: bool,
+        hands: &mut Hands<'_>,
+    ) -> Turn {
         let text = match &self.kind {
             Some(kind) => kind.failure(hands.node, error, reading),
             None => error.to_owned(),
         };
-        self.fail_with(text, hands)
+        self.fail_with(cause, &text, hands)
     }
 
-    pub(super) fn fail_with(&mut self, text: String, hands: &mut Hands<'_>) -> Turn {
-        let text: Box<str> = text.into();
-        hands.note(Note::WorkFailed {
-            error: text.clone(),
-        });
+    pub(super) fn fail_with(&mut self, cause: Cause, text: &str, hands: &mut Hands<'_>) -> Turn {
+        hands.note(Note::WorkFailed { error: text.into() });
+        let node = hands.node;
+        if node.has_provision_lock() {
+            let changes = end_early(node, cause, text, hands.context.means());
+            // Power sync must not enforce the state from before the work, and it reads nothing in maintenance.
+            if cleanup::may_have_switched(node) {
+                return self.look_back(changes, hands);
+            }
+            return self.close(changes, hands);
+        }
         let mut changes = Vec::new();
         if self.asker.is_some() {
             // Whoever waits for the outcome needs no note of it.
-            self.outcome = Err(Refused::new(self.status, &*text).into());
+            self.outcome = Err(Refused::new(self.status, text).into());
         } else {
-            changes.push(NodeChange::LastError(Some(text.clone())));
+            changes.push(NodeChange::LastError(Some(text.into())));
         }
         if let Some(kind) = &self.kind {
-            changes.extend(kind.failed(hands.node, &text));
-        }
-        let state = hands.node.provision_state;
-        if state.is_working() || state.is_waiting() {
-            let intent = hands.node.intent.as_ref();
-            if intent.is_some_and(|intent| intent.write.is_some())
-                && PowerDriver::of(hands.node).has_bmc()
-            {
-                // The machine was left half way, and nobody wants it as it was recorded before. Many failed nodes are in maintenance,
-                // where power sync reads nothing.
-                return self.look_back(changes, hands);
-            }
-            changes.push(by(Verb::Fail));
+            changes.extend(kind.failed(node));
         }
         self.close(changes, hands)
     }
@@ -98,7 +102,6 @@ impl Work {
         };
         let view = hands.view(self.taken_over);
         changes.push(view.power(state, PowerCause::Step));
-        changes.push(by(Verb::Fail));
         self.close(changes, hands)
     }
 }

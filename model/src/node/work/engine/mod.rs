@@ -13,6 +13,7 @@ use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::ids::{IntentId, RequestId, Ticket};
 use crate::machine::{Answer, Call};
+use crate::node::early_end::Cause;
 use crate::node::intent::IntentKind;
 use crate::node::interface::{Asker, Context, Effect, Note, ReadError};
 use crate::node::power::PowerState;
@@ -80,8 +81,6 @@ pub(in crate::node) enum WorkEvent {
     Called(Vec<NodeChange>),
     /// The deploy agent or the network service called. They do so when they have finished something.
     Nudged,
-    /// A user wants something of it that has to be noted first.
-    Marked(Vec<NodeChange>),
 }
 
 /// How the node core goes on.
@@ -245,11 +244,25 @@ impl Work {
                 }
                 self.follow(Next::Note(changes), hands)
             }
-            WorkEvent::Marked(changes) => self.follow(Next::Note(changes), hands),
             WorkEvent::Nudged => match &self.doing {
                 Doing::Asking { poll, .. } if !poll.is_under_way() => self.ask(hands),
                 _ => Turn::Wait,
             },
+        }
+    }
+
+    /// Whether its outcome is decided, and only has to be stored.
+    pub(in crate::node) const fn is_ending(&self) -> bool {
+        matches!(self.doing, Doing::Parting { .. } | Doing::Closing { .. })
+    }
+
+    /// Whether the first heartbeat of a deploy agent may redirect it now. While it restarts the
+    /// machine, that heartbeat comes from an agent that is about to be stopped.
+    pub(in crate::node) fn accepts_agent(&self, node: &NodeRecord) -> bool {
+        match self.doing {
+            Doing::Fencing(_) | Doing::Parting { .. } | Doing::Closing { .. } => false,
+            Doing::Awaiting { .. } => self.steps.is_empty(),
+            _ => node.provision_state.is_waiting(),
         }
     }
 
@@ -319,9 +332,7 @@ impl Work {
                 return format!("the BMC to accept `{}`", errand.command).into();
             }
             Doing::Parting { .. } => "the response of the BMC to a last power state read",
-            Doing::Accepted => {
-                "a majority of the conductors to store that the BMC accepted a command"
-            }
+            Doing::Accepted => "the commit of the BMC's response to a command",
             Doing::Awaiting { state, .. } => {
                 return format!("the machine to be in state `{state}`").into();
             }
@@ -331,14 +342,14 @@ impl Work {
                 let usual = usual.map(|usual| format!("; such machines took up to {usual} s"));
                 let usual = usual.unwrap_or_default();
                 return format!(
-                    "the machine to boot the ramdisk, and its deploy agent to call{usual}"
+                    "the machine to boot the ramdisk, and its deploy agent to send a heartbeat{usual}"
                 )
                 .into();
             }
             Doing::Settling(_) => "the machine to settle",
             Doing::Paused(_) => "the end of the maintenance",
-            Doing::Noting { .. } => "a majority of the conductors to store the next step",
-            Doing::Closing { .. } => "a majority of the conductors to store the outcome",
+            Doing::Noting { .. } => "the commit of the next step",
+            Doing::Closing { .. } => "the commit of the outcome",
         };
         text.into()
     }
@@ -386,7 +397,7 @@ impl Work {
         if now >= self.deadline {
             let error = match &self.trouble {
                 Some(trouble) => trouble.error.to_string(),
-                None => "the operation exceeded its time limit".to_owned(),
+                None => "the operation exceeded its deadline".to_owned(),
             };
             return self.fail(&error, false, hands);
         }
@@ -448,7 +459,8 @@ impl Work {
             && hands.node.provision_state.at_takeover() == Takeover::Fail
             && let Some(why) = kind.lost(hands.node)
         {
-            return self.fail_with(lost(hands.node, hands.context.host, &why), hands);
+            let error = lost(hands.node, hands.context.host, &why);
+            return self.fail_with(Cause::Takeover, &error, hands);
         }
         if must_pause(hands.node, &intent.kind) {
             return self.pause(hands);
@@ -484,7 +496,7 @@ impl Work {
                 Turn::Note(changes)
             }
             Next::Done(changes) => self.close(changes, hands),
-            Next::Fail(error) => self.fail(&error, false, hands),
+            Next::Fail(error) => self.fail_by(Cause::Failure, &error, false, hands),
         }
     }
 
@@ -514,6 +526,13 @@ impl Work {
                 };
                 return self.ask_first(hands);
             }
+            Some(branch @ Step::IfPower { .. }) => {
+                // It stays in front until the answer has chosen its steps.
+                self.steps.push_front(branch);
+                self.steps.push_front(Step::ask(Call::ReadPower));
+                return self.advance(hands);
+            }
+            Some(Step::Then(next)) => return self.follow(next, hands),
             Some(Step::Settle(span)) if span.is_zero() => return self.advance(hands),
             Some(Step::Expect(span)) => {
                 self.doing = Doing::Expecting {

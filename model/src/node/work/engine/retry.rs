@@ -26,7 +26,7 @@ impl Trouble {
     /// For operators, after what is waited for.
     pub(super) fn told(&self, now: Mono) -> String {
         let left = self.until.since(now).as_secs();
-        format!(" (tried for {left} s more): {}", self.error)
+        format!(" (retried for {left} s more): {}", self.error)
     }
 }
 

@@ -4,9 +4,11 @@ use super::{Doing, Hands, RETRY_AFTER, Turn, Work};
 use crate::command::NodeChange;
 use crate::machine::{BmcCommand, BmcError, Call};
 use crate::node::boot;
+use crate::node::early_end::Cause;
 use crate::node::intent::BmcWrite;
 use crate::node::interface::{Note, ReadError};
 use crate::node::ramdisk::Ramdisk;
+use crate::node::safety;
 use crate::node::work::{NotTaken, Remedy};
 use std::time::Duration;
 
@@ -38,11 +40,16 @@ impl Errand {
 }
 
 impl Work {
-    /// Lets the next command leave: once the lease holds, a session is open, and the log names both.
+    /// Lets the next command leave: once it is safe, the lease holds, a session is open, and the log names both.
     pub(super) fn send(&mut self, hands: &mut Hands<'_>) -> Turn {
         let Doing::Sending { errand, .. } = &self.doing else {
             return Turn::Wait;
         };
+        let relative_flashes = hands.context.relative_flashes;
+        if let Err(refused) = safety::check_command(hands.node, relative_flashes, &errand.command) {
+            self.status = refused.status;
+            return self.fail(refused.text.trim_end_matches('.'), false, hands);
+        }
         if !hands.has_lease() {
             return self.send_later(RETRY_AFTER, hands);
         }
@@ -214,11 +221,16 @@ impl Work {
                     && !self.steps.is_empty()
                 {
                     text = format!(
-                        "the machine was not started, because it cannot be told to boot from {}: {text}",
+                        "the machine was not started, because its boot device cannot be set to {}: {text}",
                         order.device
                     );
                 }
-                self.fail(&text, false, hands)
+                // A job that the BMC has refused does not run. One whose power command it has refused may.
+                let cause = match errand.command {
+                    BmcCommand::Job(_) => Cause::Failure,
+                    _ => Cause::Timeout,
+                };
+                self.fail_by(cause, &text, false, hands)
             }
         }
     }

@@ -1,0 +1,102 @@
+//! Work that waits for its machine releases its lock for a request, and takes it again afterwards.
+//!
+//! Ironic holds no lock in a waiting state, so its operators can reboot a machine whose boot hangs
+//! (ADR 25).
+
+use super::{Context, Effect, NodeCore, Phase, Then};
+use crate::command::{NodeChange, by};
+use crate::node::early_end::{Cause, end_early};
+use crate::node::intent::IntentKind;
+use crate::node::power::{PowerCause, PowerState};
+use crate::node::provision::{ProvisionState, Verb};
+use crate::node::ramdisk::Ramdisk;
+use crate::node::steps::{self, Flow};
+use crate::node::unfinished::{self, Suspended, Unfinished};
+use crate::node::work::WORK_LIMIT;
+use crate::port::node::NodeRequest;
+
+/// Whether waiting work releases its lock for this request.
+pub(super) const fn suspends(request: &NodeRequest, level: u32) -> bool {
+    // The only verbs that a waiting state allows end the work, so nothing has to be stored for them.
+    level >= unfinished::LEVEL || matches!(request, NodeRequest::Provision { .. })
+}
+
+/// The verb whose work waits in this state. It names the purpose of the lock.
+const fn verb_of(state: ProvisionState) -> Option<Verb> {
+    Some(match state {
+        ProvisionState::WaitCallBack => Verb::Deploy,
+        ProvisionState::CleanWait => Verb::Clean,
+        ProvisionState::ServiceWait => Verb::Service,
+        ProvisionState::InspectWait => Verb::Inspect,
+        ProvisionState::RescueWait => Verb::Rescue,
+        _ => return None,
+    })
+}
+
+impl NodeCore {
+    /// Releases the lock of work that waits for its machine; false if there is no such work.
+    pub(super) fn suspend(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        let node = &self.record;
+        let intent = match &self.phase {
+            Phase::Working(work) if node.waits_with_lock() && !work.is_ending() => work.intent,
+            _ => return false,
+        };
+        let left = Unfinished {
+            suspended: Some(Suspended::Resume),
+            ..node.unfinished
+        };
+        let mut changes = Vec::from_iter(left.change(node, context.level));
+        changes.extend(self.contact.fenced(node));
+        changes.push(NodeChange::CloseIntent(intent));
+        self.propose(None, changes, Then::Rest, out);
+        true
+    }
+
+    /// Continues suspended work, or fails it. A machine that was switched off stays off, and its node
+    /// waits until it is switched on or the state times out.
+    pub(super) fn resume(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        let node = &self.record;
+        let Some(verb) = verb_of(node.provision_state) else {
+            return false;
+        };
+        let expect = Some(node.revision);
+        // Below feature level 3, the mark of an abort is all that shows suspended work.
+        let is_to_end =
+            || Flow::of(node.provision_state).is_some_and(|flow| steps::is_to_end(node, flow));
+        let is_off = node.power_state == Some(PowerState::Off);
+        // A power-off whose lock was broken may have happened all the same.
+        let is_unmet = node
+            .power_source
+            .is_some_and(|source| source.cause == PowerCause::Unmet);
+        match node.unfinished.suspended {
+            Some(Suspended::Fail) => {
+                let error = "A power request has stopped the deploy agent during a step, so it is not known \
+                             what was done.";
+                let changes = end_early(node, Cause::Failure, error, context.means());
+                self.propose(expect, changes, Then::Rest, out);
+                return true;
+            }
+            _ if is_off || is_unmet => return false,
+            None if !is_to_end() => return false,
+            Some(Suspended::Resume) | None => {}
+        }
+        let left = Unfinished {
+            suspended: None,
+            ..node.unfinished
+        };
+        let kind = IntentKind::Provision { verb };
+        let mut changes = vec![self.intent(context, kind, WORK_LIMIT, None, None)];
+        changes.extend(left.change(node, context.level));
+        if Ramdisk::of(node).is_none() {
+            // A power request has revoked its token, so the ramdisk is booted again.
+            changes.push(by(Verb::Resume));
+        }
+        self.lock_wanted = context.now;
+        let then = Then::Start {
+            asker: None,
+            is_awaited: true,
+        };
+        self.propose(expect, changes, then, out);
+        true
+    }
+}

@@ -1,0 +1,135 @@
+//! The clean-up after work that has ended early: first the machine, then its networks and volumes.
+//!
+//! `node::early_end` decides what has to be done. The commands to the BMC get one attempt: a BMC that
+//! does not respond is a common cause of the failure, and its operator needs the lock for the repair.
+//! Networks and volumes are retried until they succeed.
+
+use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent, by};
+use crate::command::NodeChange;
+use crate::machine::{Answer, Call, Network};
+use crate::node::cleanup;
+use crate::node::early_end::POWER_UNKNOWN;
+use crate::node::edit::Refused;
+use crate::node::power::{PowerCause, PowerState};
+use crate::node::provision::{ProvisionState, Verb};
+use crate::node::record::NodeRecord;
+use crate::node::unfinished::{PowerCleanup, Unfinished};
+use std::time::Duration;
+
+/// What is added to `last_error` while the clean-up of networks and volumes fails.
+const NOT_CLEANED_UP: &str =
+    " The machine may still have its former networks and volumes; baton keeps trying: ";
+
+/// How long one clean-up may take: two power changes, a medium, and a network service that is slow.
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// How long a busy or silent BMC is retried. Less than a request waits for the lock.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(in crate::node) struct CleanUp;
+
+/// `last_error` as the failed work has left it.
+fn first_error(node: &NodeRecord) -> &str {
+    let error = node.last_error.as_deref().unwrap_or_default();
+    error
+        .split_once(NOT_CLEANED_UP)
+        .map_or(error, |(first, _)| first)
+}
+
+fn machine_steps(view: NodeView<'_>) -> Vec<Step> {
+    let node = view.node;
+    let leaves_on = node.provision_state == ProvisionState::InspectFailed
+        && view.context.knobs.inspection.leaves_on;
+    let mut steps = match node.unfinished.power {
+        Some(PowerCleanup::StartInstance) => {
+            let mut steps = agent::end(view, Some(Network::Instance));
+            steps.extend(agent::start_instance(view));
+            steps
+        }
+        Some(PowerCleanup::Stop) if !leaves_on => agent::shut_down(view, None),
+        Some(PowerCleanup::Stop) | None => Vec::from_iter(agent::eject(node)),
+    };
+    steps.push(Step::ask(Call::ReadPower));
+    steps
+}
+
+impl WorkKind for CleanUp {
+    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
+        Ok(())
+    }
+
+    fn opening(&self, _: NodeView<'_>) -> LockEntry {
+        LockEntry {
+            limit: LIMIT,
+            changes: Vec::new(),
+            first: None,
+        }
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        let node = view.node;
+        if node.unfinished.needs_bmc() {
+            Next::Do(machine_steps(view))
+        } else if cleanup::is_marked(&node.driver_internal_info) {
+            Next::Do(Vec::from_iter(agent::reconnect(view)))
+        } else {
+            Next::Done(Vec::new())
+        }
+    }
+
+    fn end(&self, view: NodeView<'_>, answer: Option<Answer>) -> Next {
+        let node = view.node;
+        let Some(Answer::Power(read)) = answer else {
+            let error = Some(first_error(node)).filter(|error| !error.is_empty());
+            return Next::Done(vec![
+                NodeChange::InternalInfo(cleanup::marked(&node.driver_internal_info, false)),
+                NodeChange::LastError(error.map(Into::into)),
+            ]);
+        };
+        let power = view.power(PowerState::from_reading(read.power), PowerCause::Step);
+        let left = Unfinished {
+            power: None,
+            eject: false,
+            ..node.unfinished
+        };
+        let mut changes = vec![power, NodeChange::Unfinished(left)];
+        if node.unfinished.power == Some(PowerCleanup::StartInstance) {
+            changes.push(by(Verb::Abort));
+        }
+        Next::Note(changes)
+    }
+
+    fn patience(&self, view: NodeView<'_>) -> Duration {
+        match view.node.unfinished.power {
+            Some(_) => view.context.knobs.change_timeout,
+            None => PATIENCE,
+        }
+    }
+
+    fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+        let first = first_error(node);
+        if !node.unfinished.needs_bmc() {
+            return format!("{first}{NOT_CLEANED_UP}{error}");
+        }
+        let first = first.trim_end_matches('.');
+        match node.unfinished.power {
+            None => format!("{first}. The virtual medium was not ejected: {error}"),
+            Some(PowerCleanup::Stop) => format!("{first}. The ramdisk was not stopped: {error}"),
+            Some(PowerCleanup::StartInstance) => {
+                format!("{first}. The instance was not started; repeat the abort: {error}")
+            }
+        }
+    }
+
+    /// After a power change has failed, the medium still gets its own attempt.
+    fn failed(&self, node: &NodeRecord) -> Vec<NodeChange> {
+        let mut left = node.unfinished;
+        if !left.needs_bmc() {
+            return Vec::new();
+        }
+        let power = left.power.take().map(|_| POWER_UNKNOWN);
+        left.eject &= power.is_some();
+        Vec::from_iter(power.into_iter().chain([NodeChange::Unfinished(left)]))
+    }
+}
