@@ -26,6 +26,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("baton-api", &["baton-model", "baton-config", "baton-cli"]),
     ("baton-cli", &["baton-model", "baton-config", "baton-api"]),
     ("baton-xtask", &["baton-model", "baton-config"]),
+    ("baton-flows", &["baton-model"]),
     ("baton", EVERY_LAYER),
     ("baton-chaos-tests", EVERY_LAYER),
 ];
@@ -42,6 +43,7 @@ const EVERY_LAYER: &[&str] = &[
     "baton-actors",
     "baton-api",
     "baton-cli",
+    "baton-flows",
     "baton",
 ];
 

@@ -1,0 +1,294 @@
+//! What must be true of a machine and its node, however their work is interrupted.
+//!
+//! The checks read the machine's own journal and state. They take from the record only what baton
+//! claims, such as that the node is `available`.
+
+use crate::machine::{Connections, ERASE_STEP, Edge, Event, Machine, System};
+use baton_model::ids::RequestId;
+use baton_model::node::intent::IntentKind;
+use baton_model::node::power::{Caller, PowerRequest, PowerState};
+use baton_model::node::provision::ProvisionState as State;
+use baton_model::node::ramdisk::{Ramdisk, boots_from_volume, is_medium_url};
+use baton_model::node::record::NodeRecord;
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// See the module.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Invariant {
+    /// A machine that held an instance becomes `available` only after its disks were erased.
+    Cleaned,
+    /// `active` means: image written, medium ejected, token gone, and started from the disk.
+    Active,
+    /// A firmware or RAID job is sent at most once.
+    JobOnce,
+    /// No power change by baton falls inside a firmware or RAID job.
+    JobUndisturbed,
+    /// A machine with `disable_power_off` is never switched off.
+    StaysOn,
+    /// A machine that somebody has switched off during a flow stays off.
+    StaysOff,
+    /// No machine is in two tenants' networks, or in one together with a deploy agent's.
+    OneNetwork,
+    /// No port, attachment, medium or token is left behind.
+    NothingLeft,
+    /// Every node comes to rest, in the state that the manual promises.
+    AtRest,
+}
+
+/// An invariant that does not hold.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Violation {
+    /// Which one.
+    pub invariant: Invariant,
+    /// What was seen.
+    pub text: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {}", self.invariant, self.text)
+    }
+}
+
+impl Invariant {
+    /// Checks one condition of this invariant.
+    ///
+    /// # Errors
+    /// It does not hold.
+    pub fn ensure(self, holds: bool, text: impl fmt::Display) -> Result<(), Violation> {
+        if holds {
+            return Ok(());
+        }
+        let (invariant, text) = (self, text.to_string());
+        Err(Violation { invariant, text })
+    }
+}
+
+/// Follows one machine and its node.
+#[derive(Clone, Debug)]
+pub struct Checker {
+    /// `[conductor] automated_clean`
+    cleans: bool,
+    /// How much of the journal was checked.
+    checked: usize,
+    state: State,
+    has_tenant_data: bool,
+    has_image: bool,
+    /// The jobs of the present flow.
+    jobs: BTreeSet<String>,
+    /// The last request when somebody switched the machine off.
+    switched_off: Option<Option<RequestId>>,
+    /// Somebody other than baton has changed the power.
+    was_switched: bool,
+    eject_was_refused: bool,
+    /// A late request has connected the machine wrongly, and the repair has yet to come.
+    awaits_repair: bool,
+}
+
+impl Checker {
+    /// A checker for this node. `cleans` is `[conductor] automated_clean`.
+    #[must_use]
+    pub fn new(node: &NodeRecord, cleans: bool) -> Self {
+        Self {
+            cleans,
+            checked: 0,
+            state: node.provision_state,
+            has_tenant_data: node.provision_state.is_deployed(),
+            has_image: false,
+            jobs: BTreeSet::new(),
+            switched_off: None,
+            was_switched: false,
+            eject_was_refused: false,
+            awaits_repair: false,
+        }
+    }
+
+    /// Whether the disks hold data of a tenant.
+    #[must_use]
+    pub const fn has_tenant_data(&self) -> bool {
+        self.has_tenant_data
+    }
+
+    /// Checks what has happened since the last time. Call it after each call that reaches the machine
+    /// and after each change of the record.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn observe(&mut self, node: &NodeRecord, machine: &Machine) -> Result<(), Violation> {
+        let events = &machine.journal()[self.checked..];
+        self.checked += events.len();
+        for (_, event) in events {
+            self.event(node, event)?;
+        }
+        let from = std::mem::replace(&mut self.state, node.provision_state);
+        if from != self.state {
+            self.moved(from, node, machine)?;
+        }
+        let connections = machine.connections();
+        let count = connections.networks.len() + usize::from(connections.ramdisk);
+        Invariant::OneNetwork.ensure(
+            count <= 1 || self.awaits_repair,
+            format_args!("{connections:?}"),
+        )
+    }
+
+    fn event(&mut self, node: &NodeRecord, event: &Event) -> Result<(), Violation> {
+        match event {
+            Event::Power {
+                edge,
+                is_commanded,
+                in_job,
+            } => {
+                let last_request = node.requests.last();
+                let requested = match node.intent.as_ref().map(|intent| &intent.kind) {
+                    Some(IntentKind::Power {
+                        request,
+                        caller: Some(Caller::Operator),
+                        ..
+                    }) => Some(*request),
+                    _ => None,
+                };
+                let is_by_baton = *is_commanded && requested.is_none();
+                self.was_switched |= !is_by_baton;
+                Invariant::JobUndisturbed.ensure(
+                    !(is_by_baton && *in_job),
+                    format_args!("{edge:?} while a job writes"),
+                )?;
+                Invariant::StaysOn.ensure(
+                    !(*is_commanded && *edge == Edge::Off && node.disable_power_off),
+                    "it was switched off",
+                )?;
+                let was_off = self.switched_off.take();
+                Invariant::StaysOff.ensure(
+                    !is_by_baton || was_off.is_none_or(|then| then.as_ref() != last_request),
+                    "it was switched on without a request",
+                )?;
+                let is_wanted_off = !is_commanded || requested == Some(PowerRequest::Off);
+                if is_wanted_off && node.provision_state.is_waiting() {
+                    self.switched_off = Some(last_request.cloned());
+                }
+            }
+            Event::Job(job) => {
+                let is_new = self.jobs.insert(job.clone());
+                Invariant::JobOnce.ensure(is_new, format_args!("{job} was sent twice"))?;
+            }
+            Event::Step(step) if step == ERASE_STEP => {
+                (self.has_tenant_data, self.has_image) = (false, false);
+            }
+            Event::Step(step) if step == "deploy.write_image" => {
+                (self.has_tenant_data, self.has_image) = (true, true);
+            }
+            Event::Step(_) => {}
+            Event::EjectRefused => self.eject_was_refused = true,
+            Event::LateRequest => self.awaits_repair = true,
+        }
+        Ok(())
+    }
+
+    fn moved(
+        &mut self,
+        from: State,
+        node: &NodeRecord,
+        machine: &Machine,
+    ) -> Result<(), Violation> {
+        let is_real = &*node.interfaces.deploy != "fake";
+        if !from.is_working() && !from.is_waiting() {
+            self.jobs.clear();
+            self.has_image = false;
+        }
+        match node.provision_state {
+            State::Available if is_real && node.automated_clean.unwrap_or(self.cleans) => {
+                Invariant::Cleaned.ensure(!self.has_tenant_data, "the disks were not erased")
+            }
+            State::Active if is_real => {
+                self.has_tenant_data = true;
+                self.active(from, node, machine)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn active(&self, from: State, node: &NodeRecord, machine: &Machine) -> Result<(), Violation> {
+        let ensure = |holds, text: &str| Invariant::Active.ensure(holds, text);
+        ensure(Ramdisk::of(node).is_none(), "the token is still valid")?;
+        if from == State::Adopting {
+            return Ok(());
+        }
+        let is_live = &*node.interfaces.deploy == "ramdisk" || boots_from_volume(node);
+        let instance = if is_live { System::Live } else { System::Disk };
+        let system = machine.system(node);
+        ensure(!self.has_medium(machine), "the ramdisk is still inserted")?;
+        // The steps of a service may leave the machine off, but not in the ramdisk.
+        let was_serviced = !matches!(from, State::Deploying | State::Unrescuing);
+        ensure(
+            system == instance || was_serviced && system != System::Ramdisk,
+            &format!("the machine runs {system:?}"),
+        )?;
+        ensure(
+            from != State::Deploying || is_live || self.has_image,
+            "no image was written",
+        )
+    }
+
+    fn has_medium(&self, machine: &Machine) -> bool {
+        machine.medium().is_some_and(is_medium_url) && !self.eject_was_refused
+    }
+
+    /// Checks a node whose work, clean-up and repair have had their time.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn at_rest(&mut self, node: &NodeRecord, machine: &Machine) -> Result<(), Violation> {
+        let state = node.provision_state;
+        let is_held = matches!(
+            state,
+            State::DeployHold | State::CleanHold | State::ServiceHold
+        );
+        Invariant::AtRest.ensure(
+            !node.is_locked() && !state.is_working() && (is_held || !state.is_waiting()),
+            format_args!("the node is still '{state}', locked: {}", node.is_locked()),
+        )?;
+        let actual = if machine.is_on() {
+            PowerState::On
+        } else {
+            PowerState::Off
+        };
+        Invariant::AtRest.ensure(
+            node.power_state.is_none_or(|recorded| recorded == actual),
+            format_args!("the record does not say `{actual}`"),
+        )?;
+        if is_held {
+            return Ok(());
+        }
+        self.awaits_repair = false;
+        self.nothing_left(node, machine)
+    }
+
+    fn nothing_left(&self, node: &NodeRecord, machine: &Machine) -> Result<(), Violation> {
+        let ensure = |holds, text: &str| Invariant::NothingLeft.ensure(holds, text);
+        let (state, found) = (node.provision_state, machine.connections());
+        let mut wanted = Connections::of(node);
+        if Ramdisk::of(node).is_some() {
+            // Fast track keeps the agent, with its medium and its port.
+            let is_free = matches!(state, State::Manageable | State::Available);
+            ensure(is_free, "the token is still valid")?;
+            ensure(
+                machine.agent_serves() || self.was_switched,
+                "the agent is gone",
+            )?;
+            wanted.ramdisk = found.ramdisk;
+        } else {
+            // A BMC that may still run a job gets no command.
+            let is_ejected = !self.has_medium(machine) || node.unfinished.job;
+            ensure(is_ejected, "the ramdisk is still inserted")?;
+        }
+        if state == State::DeployFailed {
+            // The instance is still there, and a failed rebuild may not have touched it.
+            let own = BTreeSet::from_iter(node.instance_uuid);
+            wanted.networks = &found.networks & &own;
+            wanted.volumes = &found.volumes & &own;
+        }
+        ensure(*found == wanted, &format!("{found:?} in '{state}'"))
+    }
+}

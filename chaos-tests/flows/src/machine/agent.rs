@@ -1,0 +1,176 @@
+//! The deploy agent, as the node core sees it through `AgentCall`.
+//!
+//! Like ironic-python-agent, it knows only the steps of its present boot, takes commands only with its
+//! token, and stops answering after a rescue or a lockdown.
+
+use super::{Event, Machine};
+use baton_model::env::Mono;
+use baton_model::json::Json;
+use baton_model::machine::{AgentCall, AgentFailure, AgentSteps, Answer, Flow, Inventory};
+use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::name_of;
+use serde_json::json;
+use std::time::Duration;
+
+/// The step that erases the data of a tenant.
+pub const ERASE_STEP: &str = "deploy.erase_devices";
+
+/// How long each step takes.
+const STEP: Duration = Duration::from_secs(4);
+
+/// The time between two heartbeats.
+const HEARTBEAT: Duration = Duration::from_secs(20);
+
+/// Name, priority in cleaning, and whether it can be aborted.
+const STEPS: [(&str, u32, bool); 5] = [
+    ("erase_devices_metadata", 99, true),
+    ("erase_devices", 10, true),
+    ("write_image", 0, true),
+    ("burnin_cpu", 0, true),
+    ("flash_controller", 0, false),
+];
+
+#[derive(Clone, Debug)]
+pub(super) struct Agent {
+    token: Box<str>,
+    next_heartbeat: Mono,
+    is_serving: bool,
+    /// The steps that have ended, and whether each has succeeded.
+    ended: Vec<bool>,
+    /// The step that runs, and when it ends.
+    running: Option<(String, Mono)>,
+}
+
+impl Agent {
+    pub(super) fn new(token: &str, now: Mono) -> Self {
+        Self {
+            token: token.into(),
+            next_heartbeat: now,
+            is_serving: true,
+            ended: Vec::new(),
+            running: None,
+        }
+    }
+
+    pub(super) fn next_event(&self) -> Option<Mono> {
+        let step = self.running.as_ref().map(|(_, end)| *end);
+        let heartbeat = self.is_serving.then_some(self.next_heartbeat);
+        step.into_iter().chain(heartbeat).min()
+    }
+
+    fn run(&mut self, number: u32, step: &Json, now: Mono) -> Result<Answer, AgentFailure> {
+        let number = usize::try_from(number).unwrap_or(usize::MAX);
+        match self.ended.get(number) {
+            Some(true) => Ok(Answer::Done),
+            Some(false) => Err(AgentFailure::never("the disk is broken")),
+            None if number > self.ended.len() => {
+                Err(AgentFailure::never("the agent was restarted"))
+            }
+            None => {
+                self.running.get_or_insert((name_of(step), now + STEP));
+                Ok(Answer::Running("the deploy agent to finish".into()))
+            }
+        }
+    }
+}
+
+fn steps(flow: Flow) -> AgentSteps {
+    let describe = |(name, priority, abortable): (&str, u32, bool)| {
+        let priority = if flow == Flow::Clean { priority } else { 0 };
+        let step = json!({"interface": "deploy", "step": name, "priority": priority, "abortable": abortable});
+        step.as_object().map_or(Json::EMPTY, Json::from_map)
+    };
+    AgentSteps {
+        steps: STEPS.map(describe).into(),
+        version: Json::EMPTY,
+    }
+}
+
+impl Machine {
+    /// Carries out a call that a conductor has made for this record of the node.
+    ///
+    /// # Errors
+    /// The agent cannot be reached, or refuses.
+    pub fn call_agent(
+        &mut self,
+        node: &NodeRecord,
+        call: &AgentCall,
+    ) -> Result<Answer, AgentFailure> {
+        let now = self.now;
+        match call {
+            AgentCall::Connect(network) => self.connections.connect(node, *network),
+            AgentCall::PrepareFirmware(_) => return Ok(Answer::FirmwareFile(Default::default())),
+            AgentCall::PrepareImage | AgentCall::FindVif(_) | AgentCall::CallWeb(_) => {}
+            AgentCall::ListSteps(flow) => {
+                return self.agent(node).map(|_| Answer::Steps(steps(*flow)));
+            }
+            AgentCall::RunStep { number, step, .. } => {
+                return self.agent(node)?.run(*number, step, now);
+            }
+            AgentCall::ReadInventory => {
+                return self.agent(node).map(|_| inventory());
+            }
+            AgentCall::FinishDisk => return self.agent(node).map(|_| Answer::Done),
+            AgentCall::Rescue => self.agent(node)?.is_serving = false,
+            AgentCall::LockDown => {
+                if let Ok(agent) = self.agent(node) {
+                    agent.is_serving = false;
+                }
+            }
+        }
+        Ok(Answer::Done)
+    }
+
+    /// The next heartbeat of its agent is due now.
+    pub const fn hasten_heartbeat(&mut self) {
+        if let Some(agent) = &mut self.agent {
+            agent.next_heartbeat = self.now;
+        }
+    }
+
+    /// Whether an agent in it answers requests.
+    #[must_use]
+    pub fn agent_serves(&self) -> bool {
+        self.agent.as_ref().is_some_and(|agent| agent.is_serving)
+    }
+
+    fn agent(&mut self, node: &NodeRecord) -> Result<&mut Agent, AgentFailure> {
+        let agent = self.agent.as_mut().filter(|agent| agent.is_serving);
+        let agent = agent.ok_or_else(|| AgentFailure::later("the agent is unreachable"))?;
+        match Ramdisk::of(node) {
+            Some(ramdisk) if *ramdisk.token() == *agent.token => Ok(agent),
+            _ => Err(AgentFailure::never("the agent has refused the token")),
+        }
+    }
+
+    pub(super) fn advance_agent(&mut self) -> Option<Heartbeat> {
+        let (now, agent) = (self.now, self.agent.as_mut()?);
+        if let Some((name, _)) = agent.running.take_if(|(_, end)| *end <= now) {
+            let fails = self.failing_step.take_if(|step| *step == name).is_some();
+            agent.ended.push(!fails);
+            agent.next_heartbeat = now;
+            if !fails {
+                self.journal.push((now, Event::Step(name)));
+            }
+        }
+        if !agent.is_serving || now < agent.next_heartbeat {
+            return None;
+        }
+        agent.next_heartbeat = now + HEARTBEAT;
+        Some(Heartbeat {
+            token: agent.token.clone(),
+            url: "https://192.0.2.200:9999".into(),
+            version: "13.0.0".into(),
+            certificate: None,
+        })
+    }
+}
+
+pub(super) fn inventory() -> Answer {
+    Answer::Inventory(Box::new(Inventory {
+        memory_mb: Some(4096),
+        cpu_arch: Some("x86_64".into()),
+        ..Inventory::default()
+    }))
+}

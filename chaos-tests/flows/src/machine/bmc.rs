@@ -1,0 +1,132 @@
+//! The BMC: sessions, reads and commands.
+
+use super::{Edge, Event, Machine, agent};
+use baton_model::json::Json;
+use baton_model::machine::{
+    Answer, BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, Findings, PowerAction,
+    PowerRead, PowerReading,
+};
+use serde_json::{Map, json};
+
+/// The name of the BMC in errors.
+const NAME: &str = "fake";
+
+impl Machine {
+    /// Answers a call. `session` is the one that the caller has open; a read opens one if it has none.
+    ///
+    /// # Errors
+    /// The BMC refuses it.
+    pub fn call_bmc(&mut self, session: &mut Option<u32>, call: &Call) -> Result<Answer, BmcError> {
+        let (bmc, operation) = (NAME.into(), call.operation());
+        Ok(match call {
+            Call::ReadPower => {
+                let open = session.filter(|id| self.sessions.contains(id));
+                let id = *session.insert(open.unwrap_or_else(|| self.open_session()));
+                let power = if self.is_on {
+                    PowerReading::On
+                } else {
+                    PowerReading::Off
+                };
+                Answer::Power(PowerRead::new(power, Some(BmcSession::Ipmi(id))))
+            }
+            Call::EndSession(ended) => {
+                self.sessions.retain(|id| BmcSession::Ipmi(*id) != *ended);
+                Answer::Done
+            }
+            Call::Send { command, session } => match session {
+                BmcSession::Ipmi(id) if !self.sessions.contains(id) => {
+                    return Err(BmcError::SessionOver { bmc, operation });
+                }
+                _ => self.execute(command)?,
+            },
+            Call::Identify => Answer::Identity(BmcIdentity::default()),
+            Call::ReadBoot => Answer::Boot(BootState::default()),
+            Call::ReadFirmware => Answer::Firmware(self.findings()),
+            Call::ReadBiosRegistry => Answer::BiosRegistry(None),
+            Call::ReadInventory => agent::inventory(),
+            Call::ReadTask(path) => Answer::Task(self.jobs.task(path)),
+            Call::ReadStorage => Answer::Storage(self.jobs.controllers(self.is_on)),
+            _ => {
+                return Err(BmcError::Unsupported {
+                    bmc,
+                    operation,
+                    reason: "the fake machine does not have it".into(),
+                });
+            }
+        })
+    }
+
+    /// Refuses a call for good, as a BMC that lacks a licence or a privilege does.
+    pub fn decline(&mut self, call: &Call) -> BmcError {
+        if let Call::Send {
+            command: BmcCommand::EjectMedia(_),
+            ..
+        } = call
+        {
+            self.record(Event::EjectRefused);
+        }
+        declined(call.operation(), "insufficient privilege")
+    }
+
+    fn open_session(&mut self) -> u32 {
+        self.last_session += 1;
+        self.sessions.insert(self.last_session);
+        self.last_session
+    }
+
+    fn execute(&mut self, command: &BmcCommand) -> Result<Answer, BmcError> {
+        match command {
+            BmcCommand::Power(PowerAction::On) => self.switch(Edge::On, true),
+            BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff) => {
+                self.switch(Edge::Off, true);
+            }
+            // IPMI 2.0 §28.3: a reset does not switch a machine on.
+            BmcCommand::Power(_) if !self.is_on => {
+                return Err(declined(command.operation(), "the machine is off"));
+            }
+            BmcCommand::Power(PowerAction::Reset | PowerAction::SoftReset) => {
+                self.switch(Edge::Reset, true);
+            }
+            BmcCommand::Power(PowerAction::Cycle) => {
+                self.switch(Edge::Off, true);
+                self.switch(Edge::On, true);
+            }
+            BmcCommand::SetBootDevice(order) => self.boot_order = Some(*order),
+            BmcCommand::SetHttpBoot(boot) => {
+                (self.boot_order, self.http_boot) = (Some(boot.0), Some(boot.1.clone()));
+            }
+            BmcCommand::InsertMedia(url) => self.medium = Some(url.clone()),
+            BmcCommand::EjectMedia(_) => self.medium = None,
+            BmcCommand::ApplyBios(settings) => {
+                let next = self.next_bios.get_or_insert_with(|| self.bios.clone());
+                next.extend(settings.to_map());
+            }
+            BmcCommand::ResetBios => self.next_bios = Some(Map::new()),
+            BmcCommand::Job(job) => {
+                let (description, receipt) = self.jobs.accept(&job.1, self.now);
+                self.record(Event::Job(description));
+                return Ok(Answer::Receipt(receipt));
+            }
+            _ => {}
+        }
+        Ok(Answer::Done)
+    }
+
+    fn findings(&self) -> Findings {
+        let bios = self.bios.iter();
+        let bios = bios.map(|(name, value)| (name.clone(), json!({"value": value})));
+        Findings {
+            bios: Some(Json::from_map(&bios.collect())),
+            reset_pending: self.next_bios.as_ref().is_some_and(Map::is_empty),
+            firmware: Some(self.jobs.versions()),
+        }
+    }
+}
+
+fn declined(operation: &'static str, reason: &str) -> BmcError {
+    BmcError::Declined {
+        bmc: NAME.into(),
+        operation,
+        reason: reason.into(),
+    }
+}

@@ -1,0 +1,188 @@
+//! The jobs of the BMC: firmware and RAID volumes.
+//!
+//! A job writes for a while after the BMC has accepted it. New BIOS firmware shows at the next start.
+//! A controller that stages its jobs, as Dell's do, begins them at the next start.
+
+use super::Machine;
+use baton_model::env::Mono;
+use baton_model::json::Json;
+use baton_model::machine::{Controller, Drive, Job, Receipt, Task, TaskState, Volume};
+use serde_json::{Map, json};
+use std::time::Duration;
+
+/// How long a job writes: longer than power sync needs to correct a machine.
+const WRITES: Duration = Duration::from_secs(40);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Stage {
+    AtNextStart,
+    WritesUntil(Mono),
+    Done,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Jobs {
+    tasks: Vec<(Job, Stage)>,
+    stages_raid: bool,
+    controller: Controller,
+    bios: u32,
+    /// The version of the BIOS from the next start on.
+    next_bios: u32,
+    bmc: u32,
+}
+
+impl Jobs {
+    pub(super) fn new() -> Self {
+        let drive = |number: u32| Drive {
+            id: format!("disk-{number}").into(),
+            path: format!("/drives/{number}").into(),
+            bytes: 1 << 40,
+            media: "SSD".into(),
+            protocol: "SAS".into(),
+            unfit: (number == 3).then(|| Drive::FOREIGN.into()),
+        };
+        let old = Volume {
+            id: "old".into(),
+            path: "/volumes/old".into(),
+            raid_type: "RAID0".into(),
+            drives: vec![drive(0).path],
+            ..Volume::default()
+        };
+        Self {
+            tasks: Vec::new(),
+            stages_raid: false,
+            controller: Controller {
+                id: "raid".into(),
+                collection: "/volumes".into(),
+                types: vec!["RAID0".into(), "RAID1".into()],
+                drives: (0..4).map(drive).collect(),
+                volumes: vec![old],
+            },
+            bios: 1,
+            next_bios: 1,
+            bmc: 1,
+        }
+    }
+
+    /// Takes a job. Its description is the same if the job is sent again.
+    pub(super) fn accept(&mut self, job: &Job, now: Mono) -> (String, Receipt) {
+        let description = match job {
+            Job::Flash { address, .. } => format!("flash {}", file_name(address)),
+            other => format!("{other:?}"),
+        };
+        if !job.writes() {
+            return (description, Receipt::default());
+        }
+        let at_restart = self.stages_raid && !matches!(job, Job::Flash { .. });
+        let task = Some(self.tasks.len().to_string().into());
+        let stage = if at_restart {
+            Stage::AtNextStart
+        } else {
+            Stage::WritesUntil(now + WRITES)
+        };
+        self.tasks.push((job.clone(), stage));
+        (description, Receipt { task, at_restart })
+    }
+
+    pub(super) fn task(&self, path: &str) -> Task {
+        let task = path
+            .parse()
+            .ok()
+            .and_then(|index: usize| self.tasks.get(index));
+        let state = match task.map(|(_, stage)| stage) {
+            Some(Stage::AtNextStart) => TaskState::Waiting,
+            Some(Stage::WritesUntil(_)) => TaskState::Running,
+            Some(Stage::Done) => TaskState::Done,
+            None => TaskState::Gone,
+        };
+        Task {
+            state,
+            wants_restart: false,
+            words: format!("{state:?}").into(),
+        }
+    }
+
+    /// A controller has no power while its machine is off.
+    pub(super) fn controllers(&self, is_on: bool) -> Vec<Controller> {
+        Vec::from_iter(is_on.then(|| self.controller.clone()))
+    }
+
+    pub(super) fn versions(&self) -> Json {
+        let components = [("bios", self.bios), ("bmc", self.bmc)].map(|(name, version)| {
+            let version = json!({"current_version": version.to_string()});
+            (name.to_owned(), version)
+        });
+        Json::from_map(&Map::from_iter(components))
+    }
+
+    pub(super) fn machine_starts(&mut self, now: Mono) {
+        self.bios = self.next_bios;
+        for (_, stage) in &mut self.tasks {
+            if *stage == Stage::AtNextStart {
+                *stage = Stage::WritesUntil(now + WRITES);
+            }
+        }
+    }
+
+    pub(super) fn next_event(&self) -> Option<Mono> {
+        let ends = self.tasks.iter().filter_map(|(_, stage)| match stage {
+            Stage::WritesUntil(end) => Some(*end),
+            Stage::AtNextStart | Stage::Done => None,
+        });
+        ends.min()
+    }
+
+    pub(super) fn advance(&mut self, now: Mono) {
+        for (job, stage) in &mut self.tasks {
+            if !matches!(stage, Stage::WritesUntil(end) if *end <= now) {
+                continue;
+            }
+            *stage = Stage::Done;
+            let Controller {
+                drives, volumes, ..
+            } = &mut self.controller;
+            match job {
+                Job::Flash { address, .. } if file_name(address).starts_with("bmc") => {
+                    self.bmc += 1
+                }
+                Job::Flash { .. } => self.next_bios += 1,
+                Job::DeleteVolume { path, .. } => volumes.retain(|volume| volume.path != *path),
+                Job::CreateVolume(new) => volumes.push(Volume {
+                    id: now.0.to_string().into(),
+                    path: format!("/volumes/{}", now.0).into(),
+                    raid_type: new.raid_type.clone(),
+                    drives: new.drives.clone(),
+                    ..Volume::default()
+                }),
+                Job::ClearForeign(_) => drives.iter_mut().for_each(|drive| drive.unfit = None),
+                _ => {}
+            }
+        }
+    }
+}
+
+fn file_name(address: &str) -> &str {
+    address.rsplit('/').next().unwrap_or_default()
+}
+
+impl Machine {
+    /// Whether a firmware or RAID job writes now.
+    #[must_use]
+    pub fn is_writing(&self) -> bool {
+        self.jobs.next_event().is_some()
+    }
+
+    /// RAID jobs wait for the next start from now on.
+    pub const fn stage_raid_jobs(&mut self) {
+        self.jobs.stages_raid = true;
+    }
+
+    /// An operator deletes the jobs that have not begun.
+    pub fn cancel_staged_jobs(&mut self) {
+        for (_, stage) in &mut self.jobs.tasks {
+            if *stage == Stage::AtNextStart {
+                *stage = Stage::Done;
+            }
+        }
+    }
+}

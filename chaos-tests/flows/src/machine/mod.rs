@@ -1,0 +1,256 @@
+//! A machine with its BMC, its deploy agent, its switch port and its storage.
+//!
+//! It has no clock: the caller passes the time to [`Machine::advance`]. It refuses what a real machine
+//! refuses, and otherwise does what it is told, however harmful. The journal shows the harm.
+
+mod agent;
+mod bmc;
+mod jobs;
+mod network;
+
+pub use agent::ERASE_STEP;
+pub use network::Connections;
+
+use agent::Agent;
+use baton_model::env::Mono;
+use baton_model::machine::{BootDevice, BootOrder};
+use baton_model::node::ramdisk::{Heartbeat, Ramdisk, boots_from_volume, is_medium_url};
+use baton_model::node::record::NodeRecord;
+use jobs::Jobs;
+use serde_json::{Map, Value};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// From power-on until the firmware loads a system.
+const SELF_TEST: Duration = Duration::from_secs(8);
+
+/// What has happened to a machine.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Event {
+    /// Its power has changed.
+    Power {
+        /// How.
+        edge: Edge,
+        /// By a command of a conductor, and not by hand.
+        is_commanded: bool,
+        /// A firmware or RAID job was writing.
+        in_job: bool,
+    },
+    /// The BMC has accepted the job of this description.
+    Job(String),
+    /// The deploy agent has completed the step of this name.
+    Step(String),
+    /// The BMC has refused to eject the medium.
+    EjectRefused,
+    /// A request of a former conductor has changed networks or volumes.
+    LateRequest,
+}
+
+/// A change of the power.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Edge {
+    /// From off to on.
+    On,
+    /// From on to off.
+    Off,
+    /// A restart without losing power.
+    Reset,
+}
+
+/// What a machine runs, or will run after its self-test.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum System {
+    /// It is off, or has found nothing to boot.
+    Nothing,
+    /// The system on its disk.
+    Disk,
+    /// An instance on a medium or a volume.
+    Live,
+    /// The ramdisk with the deploy agent.
+    Ramdisk,
+}
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub struct Machine {
+    now: Mono,
+    is_on: bool,
+    /// When the self-test ends, and the device that is booted then.
+    self_test: Option<(Mono, BootDevice)>,
+    system: System,
+    agent: Option<Agent>,
+    boot_order: Option<BootOrder>,
+    medium: Option<Box<str>>,
+    http_boot: Option<Box<str>>,
+    bios: Map<String, Value>,
+    /// The settings from the next start on.
+    next_bios: Option<Map<String, Value>>,
+    sessions: BTreeSet<u32>,
+    last_session: u32,
+    jobs: Jobs,
+    connections: Connections,
+    /// The step that the agent fails at, once.
+    failing_step: Option<String>,
+    /// So many boots of a ramdisk hang.
+    hanging_boots: u32,
+    journal: Vec<(Mono, Event)>,
+}
+
+impl Machine {
+    /// The machine that a node describes: with a running instance if it is deployed.
+    #[must_use]
+    pub fn new(node: &NodeRecord, is_on: bool) -> Self {
+        Self {
+            now: Mono(0),
+            is_on,
+            self_test: None,
+            system: if is_on { System::Disk } else { System::Nothing },
+            agent: None,
+            boot_order: None,
+            medium: None,
+            http_boot: None,
+            bios: Map::from_iter([("Hyperthreading".to_owned(), "Off".into())]),
+            next_bios: None,
+            sessions: BTreeSet::new(),
+            last_session: 0,
+            jobs: Jobs::new(),
+            connections: Connections::of(node),
+            failing_step: None,
+            hanging_boots: 0,
+            journal: Vec::new(),
+        }
+    }
+
+    /// The deploy agent fails at this step, once.
+    pub fn fail_at(&mut self, step: &str) {
+        self.failing_step = Some(step.to_owned());
+    }
+
+    /// The next boots of a ramdisk bring no agent.
+    pub const fn hang_boots(&mut self, count: u32) {
+        self.hanging_boots = count;
+    }
+
+    /// Everything that has happened to it, the oldest first.
+    #[must_use]
+    pub fn journal(&self) -> &[(Mono, Event)] {
+        &self.journal
+    }
+
+    /// Whether it has power.
+    #[must_use]
+    pub const fn is_on(&self) -> bool {
+        self.is_on
+    }
+
+    /// The address of what is in its virtual drive.
+    #[must_use]
+    pub fn medium(&self) -> Option<&str> {
+        self.medium.as_deref()
+    }
+
+    /// Its networks and volumes.
+    #[must_use]
+    pub const fn connections(&self) -> &Connections {
+        &self.connections
+    }
+
+    /// What it runs, or will run after its self-test. `node` is what conductors serve files from.
+    #[must_use]
+    pub fn system(&self, node: &NodeRecord) -> System {
+        self.self_test
+            .map_or(self.system, |(_, device)| self.load(device, node))
+    }
+
+    /// Somebody switches it off at the rack.
+    pub fn switch_off_by_hand(&mut self) {
+        self.switch(Edge::Off, false);
+    }
+
+    /// Lets time pass until `now`. Returns the heartbeat of its deploy agent, if one is due.
+    pub fn advance(&mut self, now: Mono, node: &NodeRecord) -> Option<Heartbeat> {
+        self.now = now;
+        self.jobs.advance(now);
+        if let Some((_, device)) = self.self_test.take_if(|(end, _)| *end <= now) {
+            self.system = self.load(device, node);
+            if self.system == System::Ramdisk {
+                self.start_agent(device, node);
+            }
+        }
+        self.advance_agent()
+    }
+
+    /// When [`advance`](Self::advance) next has something to do.
+    #[must_use]
+    pub fn next_event(&self) -> Option<Mono> {
+        let self_test = self.self_test.map(|(end, _)| end);
+        let agent = self.agent.as_ref().and_then(Agent::next_event);
+        [self_test, agent, self.jobs.next_event()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    fn record(&mut self, event: Event) {
+        self.journal.push((self.now, event));
+    }
+
+    fn switch(&mut self, edge: Edge, is_commanded: bool) {
+        if self.is_on == (edge == Edge::On) {
+            return;
+        }
+        self.record(Event::Power {
+            edge,
+            is_commanded,
+            in_job: self.is_writing(),
+        });
+        self.is_on = edge != Edge::Off;
+        (self.system, self.agent, self.self_test) = (System::Nothing, None, None);
+        if self.is_on {
+            let device = self
+                .boot_order
+                .map_or(BootDevice::Disk, |order| order.device);
+            self.boot_order.take_if(|order| !order.persistent);
+            self.self_test = Some((self.now + SELF_TEST, device));
+            if let Some(next) = self.next_bios.take() {
+                self.bios = next;
+            }
+            self.jobs.machine_starts(self.now);
+        }
+    }
+
+    fn image(&self, device: BootDevice) -> Option<&str> {
+        match device {
+            BootDevice::Cdrom => self.medium.as_deref(),
+            BootDevice::UefiHttp => self.http_boot.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// What a device holds. The firmware falls back to the disk.
+    fn load(&self, device: BootDevice, node: &NodeRecord) -> System {
+        let is_network = device == BootDevice::Pxe;
+        match self.image(device) {
+            Some(url) if is_medium_url(url) => System::Ramdisk,
+            Some(_) => System::Live,
+            None if is_network && Ramdisk::of(node).is_some() => System::Ramdisk,
+            None if is_network && boots_from_volume(node) && self.connections.has_volumes() => {
+                System::Live
+            }
+            None => System::Disk,
+        }
+    }
+
+    /// An ISO image has the token of its own boot. Over the network the agent looks the token up.
+    fn start_agent(&mut self, device: BootDevice, node: &NodeRecord) {
+        if self.hanging_boots > 0 {
+            self.hanging_boots -= 1;
+            return;
+        }
+        let ramdisk = Ramdisk::of(node).filter(|ramdisk| match self.image(device) {
+            Some(url) => url.contains(ramdisk.files_token()),
+            None => ramdisk.url.is_none(),
+        });
+        self.agent = ramdisk.map(|ramdisk| Agent::new(ramdisk.token(), self.now));
+    }
+}

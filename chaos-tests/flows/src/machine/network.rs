@@ -1,0 +1,79 @@
+//! The networks and volumes of a machine, as Neutron and Cinder have them. A tenant is known by the
+//! UUID of its instance.
+
+use super::{Event, Machine};
+use baton_model::machine::Network;
+use baton_model::node::intent::{IntentKind, Rewiring};
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// See the module.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Connections {
+    /// It has a port in the network of the deploy agent.
+    pub ramdisk: bool,
+    /// The tenants whose ports are bound to it.
+    pub networks: BTreeSet<Uuid>,
+    /// The tenants whose volumes are attached to it.
+    pub volumes: BTreeSet<Uuid>,
+}
+
+impl Connections {
+    /// Those of a node that is at rest without a ramdisk.
+    #[must_use]
+    pub fn of(node: &NodeRecord) -> Self {
+        let mut connections = Self::default();
+        if node.provision_state.is_deployed() {
+            connections.add(node, Network::Instance);
+        }
+        connections
+    }
+
+    pub(super) fn has_volumes(&self) -> bool {
+        !self.volumes.is_empty()
+    }
+
+    /// Removes what is not wanted, and then adds what is. Only a clean-up, or a machine that leaves
+    /// all networks, looks for ports that the record does not name.
+    pub(super) fn connect(&mut self, node: &NodeRecord, wanted: Network) {
+        let why = match node.intent.as_ref().map(|intent| &intent.kind) {
+            Some(IntentKind::Connect(why)) => Some(why),
+            _ => None,
+        };
+        let leaves_all = wanted == Network::Nothing || why == Some(&Rewiring::CleanUp);
+        self.ramdisk = false;
+        self.networks
+            .retain(|tenant| !leaves_all && Some(*tenant) != node.instance_uuid);
+        // The volumes of a failed deployment stay until its instance is deleted.
+        let keeps_volumes = match wanted {
+            Network::Ramdisk => !node.provision_state.is_stable(),
+            Network::Nothing => node.provision_state == ProvisionState::DeployFailed,
+            Network::Instance => false,
+        };
+        self.volumes.retain(|_| keeps_volumes);
+        self.add(node, wanted);
+    }
+
+    fn add(&mut self, node: &NodeRecord, wanted: Network) {
+        let has_networks = &*node.interfaces.network == "neutron";
+        self.ramdisk |= has_networks && wanted == Network::Ramdisk;
+        let tenant = node.instance_uuid.filter(|_| wanted == Network::Instance);
+        self.networks.extend(tenant.filter(|_| has_networks));
+        self.volumes
+            .extend(tenant.filter(|_| node.interfaces.has_volumes()));
+    }
+}
+
+impl Machine {
+    /// The last request of a connect arrives from a conductor that has lost the node. `node` is the
+    /// record as that conductor knew it.
+    pub fn connect_late(&mut self, node: &NodeRecord, wanted: Network) {
+        self.record(Event::LateRequest);
+        match wanted {
+            Network::Nothing => self.connections.connect(node, wanted),
+            Network::Ramdisk | Network::Instance => self.connections.add(node, wanted),
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Runs a scenario once, and from each of its points again with each fault.
+
+use crate::faults::{Fault, Promise};
+use crate::planted::Bug;
+use crate::scenarios::{self, Scenario};
+use crate::steps;
+use crate::world::{Point, World};
+use baton_flows::invariants::{Invariant, Violation};
+use baton_model::machine::Flow;
+use baton_model::node::core::Effect;
+use baton_model::node::provision::ProvisionState as State;
+use std::collections::BTreeSet;
+
+/// A run in which an invariant did not hold.
+pub(crate) struct Finding {
+    pub(crate) violation: Violation,
+    /// The scenario, the point and the fault.
+    place: String,
+    trace: Vec<String>,
+}
+
+#[derive(Default)]
+pub(crate) struct Report {
+    flows: usize,
+    points: usize,
+    runs: usize,
+    recovered: Recovered,
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// The states at rest from which the node of a scenario has been brought back already.
+type Recovered = BTreeSet<String>;
+
+/// Runs to the end after a fault, and checks the promise. A node that has not reached the goal must
+/// get back to `available` by ordinary requests.
+fn conclude(
+    world: &mut World,
+    goal: State,
+    promise: Promise,
+    recovered: &mut Recovered,
+) -> Result<(), Violation> {
+    world.finish()?;
+    let node = world.node();
+    let state = node.provision_state;
+    let is_complete = state == goal && world.operator.is_done();
+    Invariant::AtRest.ensure(
+        is_complete || promise == Promise::MayFail,
+        format_args!(
+            "'{state}', not '{goal}': {:?}, {:?}",
+            node.last_error, world.refusal
+        ),
+    )?;
+    if is_complete && !state.is_failed() {
+        return Ok(());
+    }
+    let start = world.rest_state();
+    if recovered.contains(&start) {
+        return Ok(());
+    }
+    world.recover();
+    world.finish()?;
+    let node = world.node();
+    let state = node.provision_state;
+    Invariant::AtRest.ensure(
+        state == State::Available,
+        format_args!(
+            "it stays '{state}': {:?}, {:?}",
+            node.last_error, world.refusal
+        ),
+    )?;
+    recovered.insert(start);
+    Ok(())
+}
+
+/// What makes a point the same as the one before it, such as another poll.
+fn signature(world: &World, point: &Point) -> (String, u64, usize) {
+    let what = match point {
+        Point::Effect(Effect::Call { call, .. }) => format!("{call:?}"),
+        other => format!("{other:?}"),
+    };
+    (what, world.node().revision.0, world.machine.journal().len())
+}
+
+impl Report {
+    pub(crate) fn explore(&mut self, scenario: &Scenario, bug: Option<Bug>) {
+        self.flows += 1;
+        self.recovered.clear();
+        let mut world = World::new(scenario);
+        world.bug = bug;
+        if !self.run(scenario, &world, None) {
+            return;
+        }
+        let mut seen = Vec::new();
+        // One finding shows that a planted bug is found.
+        while let Some(point) = world
+            .next_point()
+            .filter(|_| bug.is_none() || self.findings.is_empty())
+        {
+            let node = world.node();
+            let is_in_flow = node.is_locked()
+                || node.provision_state.is_waiting()
+                || matches!(point, Point::Effect(Effect::Propose { .. }));
+            let signature = signature(&world, &point);
+            if is_in_flow && scenario.is_interrupted_at(node) && !seen.contains(&signature) {
+                seen.push(signature);
+                for fault in Fault::ALL {
+                    if fault.applies(world.node(), &point) {
+                        self.run(scenario, &world, Some((fault, &point)));
+                    }
+                }
+            }
+            world.pass(point);
+        }
+        self.points += seen.len();
+    }
+
+    /// Whether all invariants hold in a run on a copy of the world. If not, it is repeated with a trace.
+    fn run(&mut self, scenario: &Scenario, world: &World, fault: Option<(Fault, &Point)>) -> bool {
+        self.runs += 1;
+        let mut run = |world: &mut World| {
+            let promise = match fault {
+                Some((fault, point)) => fault.inject(world, point.clone())?,
+                None => Promise::Completes,
+            };
+            conclude(world, scenario.goal, promise, &mut self.recovered)
+        };
+        let Err(violation) = run(&mut world.clone()) else {
+            return true;
+        };
+        let mut traced = world.clone();
+        traced.trace = self.findings.is_empty().then(Vec::new);
+        let again = run(&mut traced);
+        assert_eq!(again.as_ref(), Err(&violation), "runs are deterministic");
+        self.findings.push(Finding {
+            violation,
+            place: format!("{}: {:.200}", scenario.name, format!("{fault:?}")),
+            trace: traced.trace.unwrap_or_default(),
+        });
+        false
+    }
+}
+
+#[expect(clippy::print_stdout, reason = "the figures of a run")]
+fn all_hold(scenarios: impl IntoIterator<Item = Scenario>) {
+    let mut report = Report::default();
+    for scenario in scenarios {
+        report.explore(&scenario, None);
+    }
+    let (flows, points, runs) = (report.flows, report.points, report.runs);
+    println!("{flows} flows, {points} points, {runs} runs");
+    assert!(points > flows, "the flows have points");
+    if let Some(first) = report.findings.first() {
+        let all = report.findings.iter();
+        let all: Vec<_> = all
+            .map(|one| format!("{}\n    {}", one.place, one.violation))
+            .collect();
+        let (trace, count) = (first.trace.join("\n"), all.len());
+        panic!(
+            "{count} runs have failed. The first:\n{trace}\n\nAll:\n{}",
+            all.join("\n")
+        );
+    }
+}
+
+/// Four tests for each group of scenarios: with and without fast track and `disable_power_off`.
+macro_rules! survive_every_interruption {
+    ($($group:ident: $scenarios:expr;)*) => {$(
+        mod $group {
+            use super::*;
+
+            fn always_on() -> impl Iterator<Item = Scenario> {
+                let possible = $scenarios.into_iter().filter(|one| !one.switches_off);
+                possible.map(|one| one.with_power_off_disabled())
+            }
+
+            #[test]
+            fn survive_every_interruption() {
+                all_hold($scenarios);
+            }
+
+            #[test]
+            fn with_fast_track() {
+                all_hold($scenarios.iter().map(Scenario::with_fast_track));
+            }
+
+            #[test]
+            fn with_disable_power_off() {
+                all_hold(always_on());
+            }
+
+            #[test]
+            fn with_both() {
+                all_hold(always_on().map(|one| one.with_fast_track()));
+            }
+        }
+    )*};
+}
+
+survive_every_interruption! {
+    deployments: scenarios::deployments();
+    cleaning_and_inspection: scenarios::free_machines();
+    work_on_instances: scenarios::instances();
+    early_ends: scenarios::early_ends();
+    clean_steps: steps::scenarios(Flow::Clean);
+    deploy_steps: steps::scenarios(Flow::Deploy);
+    service_steps: steps::scenarios(Flow::Service);
+}

@@ -1,0 +1,303 @@
+//! The ways to interrupt a flow, and what the manual promises after each.
+
+use crate::operator::{power, verb};
+use crate::world::{LateCall, Point, World};
+use baton_flows::invariants::{Invariant, Violation};
+use baton_model::ids::RequestId;
+use baton_model::machine::{AgentCall, AgentFailure, BmcCommand, BmcError, Call};
+use baton_model::node::core::{Effect, Input, Knobs, ReadError};
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::ramdisk::Ramdisk;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::{Flow, Progress};
+use baton_model::port::cluster::ProposeError;
+use baton_model::port::node::NodeRequest;
+use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long baton looks for the result of a job whose response is lost, and some more.
+const JOB_LIMIT: Duration = Duration::from_secs(3 * 3600);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Fault {
+    /// The effect does not happen, and the core gets an error.
+    Lost,
+    /// It happens, and the core gets an error.
+    NoReply,
+    /// The BMC or the agent refuses it for good.
+    Refused,
+    /// The conductor dies before the effect.
+    KillBefore,
+    /// The conductor dies after the effect, before its response.
+    KillAfter,
+    /// The same, and the takeover is so slow that the machine has booted. Its agent sends a heartbeat
+    /// while the first command of the next conductor is on its way.
+    Outage,
+    /// The conductor is paused, and its call arrives so many seconds after the takeover.
+    Late(u64),
+    /// An administrator breaks the lock before the effect.
+    BreakBefore,
+    /// The same after the effect, and the user at once tries to get the node back.
+    BreakAfter,
+    Abort,
+    Undeploy,
+    /// A power request of the operator.
+    Power(PowerRequest),
+    /// Somebody switches a booting machine off at the rack.
+    PowerButton,
+    /// Maintenance for half a minute. Steps pause, or they fail.
+    Maintenance {
+        pauses: bool,
+    },
+}
+
+/// What has to become of the flow.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Promise {
+    /// It ends as it does without an interruption.
+    Completes,
+    /// It comes to rest; if it fails, `last_error` says why.
+    MayFail,
+}
+
+impl Fault {
+    pub(crate) const ALL: [Self; 18] = [
+        Self::Lost,
+        Self::NoReply,
+        Self::Refused,
+        Self::KillBefore,
+        Self::KillAfter,
+        Self::Outage,
+        Self::Late(0),
+        Self::Late(6),
+        Self::Late(90),
+        Self::BreakBefore,
+        Self::BreakAfter,
+        Self::Abort,
+        Self::Undeploy,
+        Self::Power(PowerRequest::Off),
+        Self::Power(PowerRequest::Reboot),
+        Self::PowerButton,
+        Self::Maintenance { pauses: true },
+        Self::Maintenance { pauses: false },
+    ];
+
+    /// Whether it can happen at this point, and differs from the same fault at a neighbouring one.
+    pub(crate) fn applies(self, node: &NodeRecord, point: &Point) -> bool {
+        let call = call_of(point);
+        let is_proposal = matches!(point, Point::Effect(Effect::Propose { .. }));
+        let changes = is_proposal || call.is_some_and(Call::needs_lease);
+        // Anywhere else a request is refused or waits for the lock, and nothing else happens.
+        let meets_request = is_proposal || node.provision_state.is_waiting();
+        match self {
+            Self::Lost => is_proposal || call.is_some(),
+            Self::Refused => call.is_some(),
+            Self::NoReply | Self::KillAfter | Self::Outage => changes,
+            Self::Late(_) => changes && !is_proposal,
+            Self::KillBefore => !changes || is_proposal,
+            Self::BreakBefore | Self::BreakAfter => node.is_locked(),
+            Self::Maintenance { .. } => true,
+            Self::Abort | Self::Undeploy | Self::Power(_) => meets_request,
+            Self::PowerButton => *point == Point::Wait && Ramdisk::is_awaited(node),
+        }
+    }
+
+    /// Takes the world past the point, with this fault.
+    pub(crate) fn inject(self, world: &mut World, point: Point) -> Result<Promise, Violation> {
+        world.log(|| format!("!!! {self:?}"));
+        let call = call_of(&point).cloned();
+        let mut promise = Promise::MayFail;
+        match (self, point) {
+            (Self::Lost | Self::NoReply | Self::Refused, Point::Effect(effect)) => {
+                let response = self.error(world, &effect);
+                if self == Self::NoReply {
+                    world.perform(effect);
+                }
+                promise = match &call {
+                    _ if self == Self::Refused => Promise::MayFail,
+                    Some(call) => after_lost_response(call),
+                    // The conductor does not know what is in the log, and takes its own work over.
+                    None => after_takeover(world.node()),
+                };
+                allow_for_job(world);
+                world.deliver(response);
+            }
+            (Self::KillBefore | Self::KillAfter | Self::Outage | Self::Late(_), point) => {
+                if let (Self::KillAfter | Self::Outage, Point::Effect(effect)) = (self, point) {
+                    world.perform(effect);
+                }
+                if let (Self::Late(seconds), Some(call)) = (self, call) {
+                    let delay = Duration::from_secs(seconds);
+                    let (arrives, node) = (world.now + delay, world.node().clone());
+                    world.late = Some(LateCall {
+                        arrives,
+                        call,
+                        node,
+                    });
+                    // The repair comes within as long as the request was late.
+                    world.keep_busy(delay * 2);
+                }
+                promise = after_takeover(world.node());
+                allow_for_job(world);
+                if self == Self::Outage {
+                    world.outage(Duration::from_secs(10));
+                    world.heartbeat_races = true;
+                    if world.node().provision_state.is_waiting() && !world.operator.is_done() {
+                        // The wait may be over before the user's next request can be taken.
+                        promise = Promise::MayFail;
+                    }
+                }
+                world.take_over();
+            }
+            (Self::BreakBefore, point) => {
+                break_lock(world)?;
+                world.pass(point);
+            }
+            (_, point) => {
+                let response = match point {
+                    Point::Effect(effect) => Some(world.perform(effect)),
+                    Point::Wait => None,
+                };
+                promise = self.act(world)?;
+                if let Some(response) = response {
+                    world.deliver(response);
+                }
+            }
+        }
+        Ok(promise)
+    }
+
+    /// What a person does between an effect and its response.
+    fn act(self, world: &mut World) -> Result<Promise, Violation> {
+        let mut request = |request: NodeRequest| {
+            world.operator.abandon_script();
+            world.keep_busy(Duration::ZERO);
+            world.request(RequestId("req-interruption".into()), request);
+        };
+        match self {
+            Self::Abort => request(verb(Verb::Abort)),
+            Self::Undeploy => {
+                request(verb(Verb::Delete));
+                // Its cleaning pauses while the node is in maintenance.
+                world.operator.ends_maintenance = true;
+            }
+            Self::Power(action) => request(power(action, Caller::Operator)),
+            Self::PowerButton => world.machine.switch_off_by_hand(),
+            Self::BreakAfter => {
+                break_lock(world)?;
+                world.recover();
+            }
+            Self::Maintenance { pauses } => {
+                world.knobs = Arc::new(Knobs {
+                    pauses,
+                    ..Knobs::clone(&world.knobs)
+                });
+                if !world.node().maintenance {
+                    let (on, reason) = (true, None);
+                    world.edit(vec![NodeEdit::Maintenance { on, reason }]);
+                    world.operator.maintenance_ends = Some(world.now + Duration::from_secs(30));
+                }
+                if pauses {
+                    return Ok(Promise::Completes);
+                }
+            }
+            _ => unreachable!("{self:?} is no act of a person"),
+        }
+        Ok(Promise::MayFail)
+    }
+
+    fn error(self, world: &mut World, effect: &Effect) -> Input {
+        let (ticket, call) = match effect {
+            Effect::Call { ticket, call, .. } => (*ticket, call),
+            Effect::Propose { ticket, .. } => {
+                let (ticket, reason) = (*ticket, "no response".into());
+                let result = Err(ProposeError::Unknown { reason });
+                return Input::Proposed { ticket, result };
+            }
+            other => unreachable!("{other:?} cannot be lost"),
+        };
+        let error: ReadError = match (call, self) {
+            (Call::Agent(_), Self::Refused) => AgentFailure::never("it is refused").into(),
+            (Call::Agent(_), _) => AgentFailure::later("no response").into(),
+            (_, Self::Refused) => world.machine.decline(call).into(),
+            _ => ReadError::Bmc(BmcError::Silent {
+                bmc: "fake".into(),
+                operation: call.operation(),
+                within: Duration::ZERO,
+                attempts: 1,
+            }),
+        };
+        Input::Answer {
+            ticket,
+            result: Err(error),
+            rtt: Duration::ZERO,
+        }
+    }
+}
+
+const fn call_of(point: &Point) -> Option<&Call> {
+    match point {
+        Point::Effect(Effect::Call { call, .. }) => Some(call),
+        _ => None,
+    }
+}
+
+/// The entry that breaks the lock of provision work also ends that work.
+fn break_lock(world: &mut World) -> Result<(), Violation> {
+    let had_work = world.node().has_provision_lock();
+    world.operator.abandon_script();
+    world.break_lock();
+    let node = world.node();
+    let state = node.provision_state;
+    let has_ended = (state.is_failed() || state == State::Enroll) && Ramdisk::of(node).is_none();
+    Invariant::AtRest.ensure(
+        !had_work || has_ended,
+        format_args!("the node is '{state}' after its lock was broken"),
+    )
+}
+
+fn running_step(node: &NodeRecord) -> Value {
+    let flow = Flow::of(node.provision_state);
+    let step = flow.and_then(|flow| Progress::of(node, flow).running().cloned());
+    step.unwrap_or_default()
+}
+
+/// Whether a job is announced and its response is not stored.
+fn job_is_in_doubt(node: &NodeRecord) -> bool {
+    let write = node
+        .intent
+        .as_ref()
+        .and_then(|intent| intent.write.as_ref());
+    let current = &running_step(node)["bmc_jobs"]["current"];
+    matches!(write.map(|write| &write.command), Some(BmcCommand::Job(job)) if current["id"] == job.0)
+        && current["stage"] == "Send"
+}
+
+fn allow_for_job(world: &mut World) {
+    if job_is_in_doubt(world.node()) {
+        world.deadline = world.deadline + JOB_LIMIT;
+    }
+}
+
+/// The manual's page on takeover: all work continues, except a reboot step and a job in doubt.
+fn after_takeover(node: &NodeRecord) -> Promise {
+    let step = running_step(node);
+    let is_repeatable = step["step"] != "reboot" && step["step"] != "trigger_servicewait";
+    if is_repeatable && !job_is_in_doubt(node) {
+        Promise::Completes
+    } else {
+        Promise::MayFail
+    }
+}
+
+/// A call is retried, unless that could do it twice. After a rescue the agent answers no more.
+fn after_lost_response(call: &Call) -> Promise {
+    match call {
+        Call::Send { command, .. } if !command.is_repeatable() => Promise::MayFail,
+        Call::Agent(AgentCall::Rescue) => Promise::MayFail,
+        _ => Promise::Completes,
+    }
+}

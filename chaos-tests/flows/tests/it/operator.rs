@@ -1,0 +1,177 @@
+//! The user of the node: follows a script, and retries a request until it is accepted.
+
+use crate::scenarios::{instance_info, object};
+use crate::world::World;
+use baton_model::env::Mono;
+use baton_model::ids::RequestId;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::ramdisk::Ramdisk;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
+use serde_json::{Value, json};
+use std::collections::VecDeque;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// A request is retried after this time, which is longer than it waits for the lock.
+const RETRY: Duration = Duration::from_secs(12);
+
+/// One line of a script: a request, sent when the node is in a state.
+#[derive(Clone, Debug)]
+pub(crate) struct Line {
+    pub(crate) state: State,
+    pub(crate) request: NodeRequest,
+    /// Not before the deploy agent has called.
+    pub(crate) awaits_agent: bool,
+}
+
+pub(crate) fn provision(verb: Verb, arguments: &Value) -> NodeRequest {
+    let arguments = object(arguments);
+    NodeRequest::Provision { verb, arguments }
+}
+
+pub(crate) fn verb(verb: Verb) -> NodeRequest {
+    provision(verb, &json!({}))
+}
+
+pub(crate) const fn power(request: PowerRequest, caller: Caller) -> NodeRequest {
+    NodeRequest::Power {
+        request,
+        timeout_s: None,
+        caller,
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Operator {
+    script: VecDeque<Line>,
+    /// Requests that were accepted.
+    accepted: u32,
+    retry_at: Option<Mono>,
+    /// When the operator ends a maintenance.
+    pub(crate) maintenance_ends: Option<Mono>,
+    /// Whether the operator also ends a maintenance that baton has set.
+    pub(crate) ends_maintenance: bool,
+    /// Whether the script is replaced by the way to `available`.
+    recovers: bool,
+}
+
+impl Operator {
+    pub(crate) fn new(script: &[Line]) -> Self {
+        Self {
+            script: script.iter().cloned().collect(),
+            accepted: 0,
+            retry_at: None,
+            maintenance_ends: None,
+            ends_maintenance: false,
+            recovers: false,
+        }
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.script.is_empty()
+    }
+
+    pub(crate) fn abandon_script(&mut self) {
+        self.script.clear();
+        (self.accepted, self.retry_at) = (self.accepted + 1, None);
+    }
+
+    pub(crate) fn recover(&mut self) {
+        self.abandon_script();
+        (self.recovers, self.ends_maintenance) = (true, true);
+    }
+
+    /// The conductor has failed, or has asked for a retry.
+    pub(crate) const fn retry_now(&mut self) {
+        self.retry_at = None;
+    }
+
+    pub(crate) fn next_event(&self) -> Option<Mono> {
+        self.retry_at.into_iter().chain(self.maintenance_ends).min()
+    }
+
+    fn request_id(&self) -> RequestId {
+        RequestId(format!("req-{}", self.accepted).into())
+    }
+
+    /// The request that is to be sent now.
+    fn due(&mut self, node: &NodeRecord, now: Mono) -> Option<NodeRequest> {
+        if node.requests.contains(&self.request_id()) {
+            self.script.pop_front();
+            // Requests that fail at once must not keep time from passing.
+            let pause = self.recovers.then_some(now + Duration::from_secs(1));
+            (self.accepted, self.retry_at) = (self.accepted + 1, pause);
+        }
+        self.retry_at.take_if(|at| *at <= now);
+        if self.retry_at.is_some() {
+            return None;
+        }
+        if self.recovers {
+            return way_to_available(node.provision_state).map(verb);
+        }
+        let line = self.script.front()?;
+        let has_called = || Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_some());
+        let is_due = line.state == node.provision_state && (!line.awaits_agent || has_called());
+        is_due.then(|| line.request.clone())
+    }
+}
+
+const fn way_to_available(state: State) -> Option<Verb> {
+    Some(match state {
+        State::Enroll | State::CleanFailed | State::InspectFailed | State::AdoptFailed => {
+            Verb::Manage
+        }
+        State::Manageable => Verb::Provide,
+        State::DeployHold | State::CleanHold | State::ServiceHold => Verb::Abort,
+        State::DeployFailed | State::Error => Verb::Delete,
+        _ if state.is_deployed() => Verb::Delete,
+        _ => return None,
+    })
+}
+
+impl World {
+    /// Lets the operator do what is due.
+    pub(crate) fn operate(&mut self) {
+        self.end_maintenance();
+        let node = self.node().clone();
+        let Some(request) = self.operator.due(&node, self.now) else {
+            return;
+        };
+        if request == verb(Verb::Deploy) && node.instance_uuid.is_none() {
+            let tenant = Uuid::from_u128(u128::from(self.operator.accepted) + 100);
+            self.edit(vec![
+                NodeEdit::InstanceUuid(Some(tenant)),
+                NodeEdit::InstanceInfo(instance_info(&node)),
+            ]);
+        }
+        self.log(|| format!("request {request:?}"));
+        self.operator.retry_at = Some(self.now + RETRY);
+        // A maintenance that baton has set stays, and then the script ends here.
+        if self.operator.recovers || node.fault.is_none() {
+            self.keep_busy(Duration::ZERO);
+        }
+        self.request(self.operator.request_id(), request);
+    }
+
+    /// As the manual says, the operator looks at the tasks of the BMC before ending a maintenance.
+    fn end_maintenance(&mut self) {
+        let (now, node) = (self.now, self.node().clone());
+        if self.operator.ends_maintenance && node.maintenance {
+            self.operator.maintenance_ends.get_or_insert(now + RETRY);
+        }
+        if self.machine.is_writing() {
+            return;
+        }
+        let is_due = self.operator.maintenance_ends.take_if(|at| *at <= now);
+        if is_due.is_some() && (node.fault.is_none() || self.operator.ends_maintenance) {
+            if node.unfinished.job {
+                self.machine.cancel_staged_jobs();
+            }
+            let (on, reason) = (false, None);
+            self.edit(vec![NodeEdit::Maintenance { on, reason }]);
+        }
+    }
+}

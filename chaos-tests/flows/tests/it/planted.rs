@@ -1,0 +1,126 @@
+//! Each invariant finds a bug that is planted between the core and the world.
+
+use crate::explore::Report;
+use crate::scenarios::{self, Scenario};
+use crate::steps;
+use baton_flows::invariants::Invariant;
+use baton_flows::machine::{ERASE_STEP, Machine, System};
+use baton_model::command::NodeChange;
+use baton_model::machine::{AgentCall, BmcCommand, Call, Flow, Network, PowerAction};
+use baton_model::node::power::PowerState;
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::name_of;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Bug {
+    /// The step that erases disks counts as done, and is never sent.
+    SkipErase,
+    /// The same for the step that writes the image.
+    SkipImage,
+    KeepMedium,
+    KeepToken,
+    /// A reset of a machine that runs its agent is not sent.
+    NoRestart,
+    SendJobTwice,
+    /// Work that ends during a job sets no maintenance.
+    ForgetJob,
+    /// A reset is sent as a power cycle.
+    CycleForReset,
+    /// A request that switches the machine off is recorded as one that leaves it on.
+    ForgetPowerOff,
+    /// A machine does not leave the network of its tenant.
+    KeepTenantPort,
+    /// Nobody repairs what a former conductor has done.
+    NoRepair,
+    /// A broken lock does not end its work.
+    BreakLeavesState,
+}
+
+impl Bug {
+    /// What reaches the machine in place of a call.
+    pub(crate) fn calls(self, call: &Call, machine: &Machine, node: &NodeRecord) -> Vec<Call> {
+        let mut changed = call.clone();
+        let is_dropped = match (self, &mut changed) {
+            (Self::SkipErase, Call::Agent(AgentCall::RunStep { step, .. })) => {
+                name_of(step) == ERASE_STEP
+            }
+            (Self::SkipImage, Call::Agent(AgentCall::RunStep { .. }))
+            | (Self::KeepTenantPort, Call::Agent(AgentCall::Connect(Network::Nothing))) => true,
+            (_, Call::Send { command, .. }) => match (self, &*command) {
+                (Self::SendJobTwice, BmcCommand::Job(_)) => return vec![call.clone(); 2],
+                (Self::CycleForReset, BmcCommand::Power(PowerAction::Reset)) => {
+                    *command = BmcCommand::Power(PowerAction::Cycle);
+                    false
+                }
+                (Self::KeepMedium, BmcCommand::EjectMedia(_)) => true,
+                (Self::NoRestart, BmcCommand::Power(PowerAction::Reset)) => {
+                    machine.system(node) == System::Ramdisk
+                }
+                _ => false,
+            },
+            _ => false,
+        };
+        Vec::from_iter((!is_dropped).then_some(changed))
+    }
+
+    /// Changes an entry on its way to the log.
+    pub(crate) fn change_entry(self, changes: &mut Vec<NodeChange>) {
+        let ends_power_request = changes.contains(&NodeChange::TargetPower(None));
+        changes.retain_mut(|change| match (self, change) {
+            (Self::KeepToken, NodeChange::ForgetRamdisk)
+            | (Self::ForgetJob, NodeChange::EnterMaintenance { .. }) => false,
+            (Self::ForgetPowerOff, NodeChange::Power { state, .. }) if ends_power_request => {
+                *state = Some(PowerState::On);
+                true
+            }
+            (Self::ForgetPowerOff, NodeChange::TargetPower(Some(target))) => {
+                *target = PowerState::On;
+                true
+            }
+            (Self::BreakLeavesState, NodeChange::Provision { verb, .. }) => *verb != Verb::Fail,
+            (Self::NoRepair, NodeChange::Unfinished(left)) => {
+                left.late_requests = false;
+                true
+            }
+            _ => true,
+        });
+    }
+}
+
+fn is_found(bug: Bug, scenario: &Scenario, invariant: Invariant) {
+    let mut report = Report::default();
+    report.explore(scenario, Some(bug));
+    let found = report.findings.iter().map(|finding| &finding.violation);
+    let found: Vec<_> = found.collect();
+    let has_fired = found.iter().any(|one| one.invariant == invariant);
+    assert!(has_fired, "{invariant:?} does not find {bug:?}: {found:?}");
+}
+
+#[test]
+fn each_invariant_finds_its_planted_bug() {
+    use Invariant::{
+        Active, AtRest, Cleaned, JobOnce, JobUndisturbed, NothingLeft, OneNetwork, StaysOff,
+        StaysOn,
+    };
+    let (deploy, undeploy) = (scenarios::deploy(), scenarios::undeploy());
+    let firmware = steps::one("firmware.update", "redfish", Flow::Service).expect("a scenario");
+    let always_on = deploy.with_power_off_disabled();
+    let service = scenarios::service("service", &["deploy.burnin_cpu"], deploy.goal);
+    for (bug, scenario, invariant) in [
+        (Bug::SkipErase, &undeploy, Cleaned),
+        (Bug::SkipImage, &deploy, Active),
+        (Bug::KeepMedium, &deploy, Active),
+        (Bug::KeepToken, &service, Active),
+        (Bug::NoRestart, &always_on, Active),
+        (Bug::SendJobTwice, &firmware, JobOnce),
+        (Bug::ForgetJob, &firmware, JobUndisturbed),
+        (Bug::CycleForReset, &always_on, StaysOn),
+        (Bug::ForgetPowerOff, &deploy, StaysOff),
+        (Bug::KeepTenantPort, &undeploy, OneNetwork),
+        (Bug::NoRepair, &deploy, NothingLeft),
+        (Bug::BreakLeavesState, &deploy, AtRest),
+    ] {
+        is_found(bug, scenario, invariant);
+    }
+}

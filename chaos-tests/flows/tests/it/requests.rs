@@ -1,0 +1,251 @@
+//! What users get when they interrupt a flow: the results that no invariant demands.
+
+use crate::operator::{power, verb};
+use crate::scenarios::{self, Scenario};
+use crate::steps;
+use crate::world::{NODE, World};
+use baton_flows::machine::{Edge, Event, System};
+use baton_model::command::{Command, DeleteNode, Refusal, Reply};
+use baton_model::ids::{RequestId, WallMs};
+use baton_model::machine::Flow;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::intent::Rewiring;
+use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::ramdisk::Ramdisk;
+use baton_model::node::record::Fault;
+use baton_model::object::{Kind, Object, ObjectCommand};
+use baton_model::port::node::{NodeError, NodeRequest};
+use uuid::Uuid;
+
+impl World {
+    fn until(scenario: &Scenario, is_reached: impl Fn(&Self) -> bool) -> Self {
+        let mut world = Self::new(scenario);
+        world.run_until(is_reached);
+        world
+    }
+
+    fn run_until(&mut self, is_reached: impl Fn(&Self) -> bool) {
+        while !is_reached(self) {
+            let point = self.next_point().expect("the flow gets there");
+            self.pass(point);
+        }
+    }
+
+    /// Sends a request; the error is the refusal that comes at once.
+    fn ask(&mut self, request: NodeRequest) -> Result<(), NodeError> {
+        self.refusal = None;
+        self.request(RequestId(format!("{request:?}").into()), request);
+        self.refusal.take().map_or(Ok(()), Err)
+    }
+
+    fn ends_in(&mut self, state: State) {
+        assert_eq!(self.finish(), Ok(()));
+        assert_eq!(self.node().provision_state, state, "{}", self.error());
+    }
+
+    fn error(&self) -> &str {
+        self.node().last_error.as_deref().unwrap_or_default()
+    }
+
+    fn edges(&self) -> Vec<Edge> {
+        let events = self.machine.journal().iter();
+        let edges = events.filter_map(|(_, event)| match event {
+            Event::Power { edge, .. } => Some(*edge),
+            _ => None,
+        });
+        edges.collect()
+    }
+
+    fn set_maintenance(&mut self, on: bool) {
+        self.edit(vec![NodeEdit::Maintenance { on, reason: None }]);
+    }
+}
+
+fn boots(world: &World) -> bool {
+    Ramdisk::is_awaited(world.node())
+}
+
+fn runs_step(world: &World) -> bool {
+    world.node().waits_with_lock() && !boots(world)
+}
+
+fn is_refused(result: Result<(), NodeError>, text: &str) -> bool {
+    matches!(result, Err(NodeError::Refused(refused)) if refused.status == 409 && refused.text.contains(text))
+}
+
+#[test]
+fn after_a_lock_is_broken_during_a_job_only_an_operator_switches_the_machine() {
+    for (name, flow, fault) in [
+        ("firmware.update", Flow::Service, Fault::Service),
+        ("raid.apply_configuration", Flow::Deploy, Fault::Clean),
+    ] {
+        let scenario = steps::one(name, "redfish", flow).expect("a scenario");
+        let mut world = World::until(&scenario, |world| world.machine.is_writing());
+        world.break_lock();
+        assert_eq!(world.node().fault, Some(fault));
+        assert!(world.error().contains("may still be writing"), "{name}");
+        for request in [
+            verb(Verb::Delete),
+            power(PowerRequest::Off, Caller::Compute),
+            power(PowerRequest::Off, Caller::Relative),
+        ] {
+            assert!(is_refused(world.ask(request), "end the maintenance"));
+        }
+        let mut emergency = world.clone();
+        let stop = power(PowerRequest::Off, Caller::Operator);
+        assert_eq!(emergency.ask(stop), Ok(()));
+        emergency.run_until(|world| !world.machine.is_on());
+
+        assert_eq!(world.finish(), Ok(()));
+        world.set_maintenance(false);
+        assert_eq!(world.ask(verb(Verb::Delete)), Ok(()));
+        world.ends_in(State::Available);
+    }
+}
+
+#[test]
+fn a_command_that_breaks_a_safety_rule_is_refused_where_it_is_sent() {
+    // The flag is set after the request was checked, so only the engine can know.
+    let steps = ["deploy.burnin_cpu", "power.power_off"];
+    let scenario = scenarios::clean("clean", &steps, State::CleanFailed);
+    let mut world = World::until(&scenario, runs_step);
+    world.set_maintenance(true);
+    let reply = world.edit(vec![NodeEdit::DisablePowerOff(true)]);
+    assert!(matches!(reply, Reply::Done { .. }), "{reply:?}");
+    world.set_maintenance(false);
+    world.ends_in(State::CleanFailed);
+    assert!(world.error().contains("disable_power_off") && world.machine.is_on());
+}
+
+#[test]
+fn an_agent_is_locked_down_before_its_running_machine_enters_the_network_of_a_tenant() {
+    let scenario = scenarios::deploy().with_power_off_disabled();
+    let world = World::until(&scenario, |world| {
+        !world.machine.connections().networks.is_empty()
+    });
+    assert_eq!(world.machine.system(world.node()), System::Ramdisk);
+    assert!(!world.machine.agent_serves());
+}
+
+#[test]
+fn neutron_moves_no_running_machine_unless_the_operator_allows_it() {
+    let mut scenario = scenarios::deploy().with_power_off_disabled();
+    scenario.knobs.provided.rewires_running = false;
+    let world = World::until(&scenario, |world| world.refusal.is_some());
+    let refusal = world.refusal.expect("a refusal").to_string();
+    assert!(refusal.contains("allow_disabling_power_off"), "{refusal}");
+}
+
+#[test]
+fn a_machine_that_is_switched_off_while_it_boots_stays_off_until_its_node_times_out() {
+    let mut world = World::until(&scenarios::deploy(), boots);
+    let stop = power(PowerRequest::Off, Caller::Operator);
+    assert_eq!(world.ask(stop), Ok(()));
+    world.run_until(|world| !world.machine.is_on() && !world.node().is_locked());
+    assert_eq!(world.node().provision_state, State::WaitCallBack);
+    world.ends_in(State::DeployFailed);
+    assert_eq!(world.edges(), [Edge::On, Edge::Off]);
+}
+
+#[test]
+fn a_reboot_during_a_step_of_the_agent_fails_the_flow_at_once() {
+    let mut world = World::until(&scenarios::deploy(), runs_step);
+    let reboot = power(PowerRequest::Reboot, Caller::Operator);
+    assert_eq!(world.ask(reboot), Ok(()));
+    world.ends_in(State::DeployFailed);
+    assert!(world.error().starts_with("A power request has stopped"));
+}
+
+#[test]
+fn nova_does_not_interrupt_a_step_that_cannot_be_aborted() {
+    let scenario = scenarios::service("service", &["deploy.flash_controller"], State::Active);
+    let mut world = World::until(&scenario, runs_step);
+    let stop = power(PowerRequest::Off, Caller::Compute);
+    assert!(is_refused(world.ask(stop), "must not be interrupted"));
+    world.ends_in(State::Active);
+}
+
+#[test]
+fn a_vif_is_detached_from_a_waiting_node_whose_flow_continues() {
+    for is_reached in [boots, runs_step] {
+        let mut world = World::until(&scenarios::deploy(), is_reached);
+        let port = Object {
+            node: Some(NODE),
+            ..Object::new(Kind::Port, Uuid::from_u128(7), WallMs(0))
+        };
+        let reply = world.commit(Command::Object(ObjectCommand::Create(Box::new(port))));
+        assert!(matches!(reply, Reply::Done { .. }), "{reply:?}");
+        let detach = NodeRequest::Connect(Rewiring::Detach("vif".into()));
+        assert_eq!(world.ask(detach), Ok(()));
+        world.ends_in(State::Active);
+        assert_eq!(world.refusal, None);
+        assert_eq!(world.edges(), [Edge::On, Edge::Off, Edge::On]);
+    }
+}
+
+#[test]
+fn a_waiting_node_is_deleted_in_maintenance_from_feature_level_3_on() {
+    for level in [2, 3] {
+        let mut scenario = scenarios::deploy();
+        scenario.level = level;
+        let mut world = World::until(&scenario, boots);
+        world.set_maintenance(true);
+        let reply = world.commit(Command::NodeDelete(DeleteNode {
+            node: NODE,
+            available_too: false,
+        }));
+        let is_locked = matches!(reply, Reply::Refused(Refusal::Locked { .. }));
+        assert_eq!(is_locked, level == 2, "{reply:?}");
+        assert_eq!(world.state.node(NODE).is_some(), level == 2);
+    }
+}
+
+#[test]
+fn an_abort_ends_the_ramdisk_and_a_failure_leaves_it_for_diagnosis() {
+    for (name, system, maintenance) in [
+        ("abort a cleaning", System::Nothing, false),
+        ("abort an inspection", System::Nothing, false),
+        ("abort a deployment", System::Nothing, false),
+        ("abort a service", System::Disk, false),
+        ("mistyped step", System::Ramdisk, false),
+        ("deployment fails", System::Ramdisk, false),
+        ("service fails", System::Ramdisk, true),
+    ] {
+        let mut all = scenarios::early_ends().into_iter();
+        let scenario = all.find(|one| one.name == name).expect("a scenario");
+        let mut world = World::new(&scenario);
+        world.ends_in(scenario.goal);
+        let node = world.node();
+        let found = (world.machine.system(node), node.maintenance);
+        assert_eq!(found, (system, maintenance), "{name}");
+        assert_eq!(
+            node.last_error.is_some(),
+            scenario.goal.is_failed(),
+            "{name}"
+        );
+    }
+}
+
+/// A conductor of the release before must be able to read and continue all that is stored.
+#[test]
+fn during_an_upgrade_flows_end_as_usual_and_store_nothing_of_feature_level_3() {
+    let all = [scenarios::deployments(), scenarios::early_ends()];
+    // These need a waiting node to take a power request.
+    let has_no_power_request = |scenario: &Scenario| {
+        let mut requests = scenario.script.iter().map(|line| &line.request);
+        !requests.any(|request| matches!(request, NodeRequest::Power { .. }))
+    };
+    for mut scenario in all.into_iter().flatten().filter(has_no_power_request) {
+        scenario.level = 2;
+        let mut world = World::new(&scenario);
+        // Without the clean-up of level 3, an aborted service still leaves its ramdisk running.
+        world.checker = None;
+        while let Some(point) = world.next_point() {
+            assert!(!format!("{point:?}").contains("Unfinished"), "{point:?}");
+            world.pass(point);
+        }
+        let state = world.node().provision_state;
+        assert_eq!(state, scenario.goal, "{}", scenario.name);
+    }
+}

@@ -1,0 +1,416 @@
+//! The flows: a node, its machine, what its user asks for, and the state in which that ends.
+
+use crate::operator::{Line, power, provision, verb};
+use crate::world::NODE;
+use baton_flows::machine::Machine;
+use baton_model::hardware::Provided;
+use baton_model::ids::WallMs;
+use baton_model::json::Json;
+use baton_model::level::LEVEL;
+use baton_model::node::core::{Knobs, WaitLimits};
+use baton_model::node::power::{Caller, PowerRequest, PowerState};
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::name_of;
+use baton_model::port::node::NodeRequest;
+use serde_json::{Value, json};
+use std::time::Duration;
+use uuid::Uuid;
+
+#[derive(Clone)]
+pub(crate) struct Scenario {
+    pub(crate) name: String,
+    pub(crate) node: NodeRecord,
+    pub(crate) knobs: Knobs,
+    pub(crate) level: u32,
+    pub(crate) script: Vec<Line>,
+    pub(crate) goal: State,
+    prepare: fn(&mut Machine),
+    /// A node with `disable_power_off` refuses it.
+    pub(crate) switches_off: bool,
+    /// The step that it is about. The rest of its flow is the same as in another scenario.
+    pub(crate) only_step: Option<String>,
+}
+
+pub(crate) fn object(value: &Value) -> Json {
+    Json::from_map(value.as_object().expect("an object"))
+}
+
+/// What the instance of this node consists of.
+pub(crate) fn instance_info(node: &NodeRecord) -> Json {
+    object(&match &*node.interfaces.deploy {
+        "ramdisk" => json!({"boot_iso": "http://192.0.2.9/live.iso"}),
+        _ if node.interfaces.has_volumes() => json!({}),
+        _ => json!({"image_source": "file:///image.raw"}),
+    })
+}
+
+/// A step of a list, from a name such as `deploy.burnin_cpu`.
+pub(crate) fn step(name: &str, args: &Value, priority: u32) -> Value {
+    let (interface, step) = name.split_once('.').expect("interface.step");
+    json!({"interface": interface, "step": step, "args": args, "priority": priority})
+}
+
+/// The request that runs steps without arguments. In a deployment they come before the image.
+pub(crate) fn with_steps(verb: Verb, names: &[&str]) -> NodeRequest {
+    let steps = names.iter().map(|name| step(name, &json!({}), 90));
+    run_steps(verb, steps.collect())
+}
+
+pub(crate) fn run_steps(verb: Verb, steps: Vec<Value>) -> NodeRequest {
+    provision(verb, &json!({format!("{verb}_steps"): steps}))
+}
+
+impl Scenario {
+    /// A Redfish machine with virtual media, connected by Neutron.
+    pub(crate) fn new(name: &str, state: State, goal: State) -> Self {
+        let mut node = NodeRecord::new(NODE, "redfish".into(), WallMs(0));
+        let interfaces = &mut node.interfaces;
+        for slot in [
+            &mut interfaces.power,
+            &mut interfaces.management,
+            &mut interfaces.bios,
+            &mut interfaces.firmware,
+            &mut interfaces.raid,
+        ] {
+            *slot = "redfish".into();
+        }
+        interfaces.boot = "redfish-virtual-media".into();
+        interfaces.deploy = "direct".into();
+        interfaces.network = "neutron".into();
+        (interfaces.inspect, interfaces.rescue) = ("agent".into(), "agent".into());
+        node.driver_info = object(&json!({
+            "redfish_address": "https://192.0.2.1", "redfish_username": "a", "redfish_password": "b",
+            "ipmi_address": "192.0.2.1",
+        }));
+        node.provision_state = state;
+        let has_instance = state != State::Manageable && state != State::Enroll;
+        node.instance_uuid = has_instance.then_some(Uuid::from_u128(1));
+        node.instance_info = instance_info(&node);
+        node.power_state = Some(if state.is_deployed() {
+            PowerState::On
+        } else {
+            PowerState::Off
+        });
+        let wait = Some(Duration::from_secs(80));
+        let knobs = Knobs {
+            sync_interval: Some(Duration::from_secs(15)),
+            health: false,
+            files_url: Some("http://192.0.2.9".into()),
+            provided: Provided {
+                kernel: true,
+                ramdisk: true,
+                networks: true,
+                volumes: true,
+                rewires_running: true,
+                ..Provided::default()
+            },
+            waits: WaitLimits {
+                deploy: wait,
+                clean: wait,
+                inspect: wait,
+                rescue: wait,
+                service: wait,
+            },
+            ..Knobs::default()
+        };
+        Self {
+            name: name.to_owned(),
+            node,
+            knobs,
+            level: LEVEL,
+            script: Vec::new(),
+            goal,
+            prepare: |_| {},
+            switches_off: false,
+            only_step: None,
+        }
+    }
+
+    /// Adds a request, to be sent in this state.
+    pub(crate) fn when(mut self, state: State, request: NodeRequest) -> Self {
+        self.script.push(Line {
+            state,
+            request,
+            awaits_agent: false,
+        });
+        self
+    }
+
+    /// The same, but not before the deploy agent has called.
+    pub(crate) fn during_step(self, state: State, request: NodeRequest) -> Self {
+        let mut scenario = self.when(state, request);
+        scenario.script.last_mut().expect("a line").awaits_agent = true;
+        scenario
+    }
+
+    pub(crate) fn node(mut self, edit: impl FnOnce(&mut NodeRecord)) -> Self {
+        edit(&mut self.node);
+        self.node.instance_info = instance_info(&self.node);
+        self
+    }
+
+    pub(crate) fn prepared(mut self, prepare: fn(&mut Machine)) -> Self {
+        self.prepare = prepare;
+        self
+    }
+
+    pub(crate) const fn switches_off(mut self) -> Self {
+        self.switches_off = true;
+        self
+    }
+
+    /// The same with an IPMI machine that boots from the network.
+    pub(crate) fn over_ipmi(&self) -> Self {
+        let mut scenario = self.clone().node(|node| {
+            node.driver = "ipmi".into();
+            node.interfaces.power = "ipmitool".into();
+            node.interfaces.management = "ipmitool".into();
+            node.interfaces.boot = "ipxe".into();
+        });
+        scenario.name += ", IPMI";
+        scenario
+    }
+
+    pub(crate) fn with_fast_track(&self) -> Self {
+        let mut scenario = self.clone();
+        scenario.knobs.fast_track = Some(Duration::from_secs(300));
+        scenario.name += ", fast_track";
+        scenario
+    }
+
+    pub(crate) fn with_power_off_disabled(&self) -> Self {
+        let mut scenario = self.clone();
+        scenario.node.disable_power_off = true;
+        scenario.node.power_state = Some(PowerState::On);
+        scenario.name += ", disable_power_off";
+        scenario
+    }
+
+    pub(crate) fn is_interrupted_at(&self, node: &NodeRecord) -> bool {
+        let step = self.only_step.as_ref();
+        step.is_none_or(|step| name_of(&node.deploy_step) == *step)
+    }
+
+    pub(crate) fn machine(&self) -> Machine {
+        let is_on = self.node.power_state == Some(PowerState::On);
+        let mut machine = Machine::new(&self.node, is_on);
+        (self.prepare)(&mut machine);
+        machine
+    }
+}
+
+/// A scenario that begins with this request.
+pub(crate) fn flow(name: &str, state: State, request: NodeRequest, goal: State) -> Scenario {
+    Scenario::new(name, state, goal).when(state, request)
+}
+
+fn over_both(scenarios: Vec<Scenario>) -> Vec<Scenario> {
+    let both = scenarios.into_iter().flat_map(|one| [one.over_ipmi(), one]);
+    both.collect()
+}
+
+pub(crate) fn deploy() -> Scenario {
+    flow(
+        "deploy",
+        State::Available,
+        verb(Verb::Deploy),
+        State::Active,
+    )
+}
+
+pub(crate) fn undeploy() -> Scenario {
+    flow(
+        "undeploy",
+        State::Active,
+        verb(Verb::Delete),
+        State::Available,
+    )
+}
+
+fn rescue() -> NodeRequest {
+    provision(Verb::Rescue, &json!({"hashed_rescue_password": "$6$a"}))
+}
+
+pub(crate) fn service(name: &str, steps: &[&str], goal: State) -> Scenario {
+    flow(name, State::Active, with_steps(Verb::Service, steps), goal)
+}
+
+pub(crate) fn clean(name: &str, steps: &[&str], goal: State) -> Scenario {
+    flow(
+        name,
+        State::Manageable,
+        with_steps(Verb::Clean, steps),
+        goal,
+    )
+}
+
+/// A machine that has held an instance is cleaned by hand, and then provided.
+pub(crate) fn manual_then_automated_cleaning() -> Scenario {
+    let name = "manual, then automated cleaning";
+    flow(name, State::Active, verb(Verb::Delete), State::Available)
+        .during_step(State::CleanWait, verb(Verb::Abort))
+        .when(State::CleanFailed, verb(Verb::Manage))
+        .when(
+            State::Manageable,
+            with_steps(Verb::Clean, &["deploy.burnin_cpu"]),
+        )
+        .when(State::Manageable, verb(Verb::Provide))
+}
+
+pub(crate) fn deployments() -> Vec<Scenario> {
+    let live = |node: &mut NodeRecord| node.interfaces.deploy = "ramdisk".into();
+    let volume = |node: &mut NodeRecord| node.interfaces.storage = "cinder".into();
+    let whole_life = |name| {
+        flow(name, State::Available, verb(Verb::Deploy), State::Available)
+            .when(State::Active, verb(Verb::Delete))
+    };
+    let mut all = over_both(vec![
+        deploy(),
+        flow("rebuild", State::Active, verb(Verb::Rebuild), State::Active),
+        flow(
+            "next tenant",
+            State::Active,
+            verb(Verb::Rebuild),
+            State::Active,
+        )
+        .when(State::Active, verb(Verb::Delete))
+        .when(State::Available, verb(Verb::Deploy)),
+    ]);
+    all.extend([
+        whole_life("live medium").node(live),
+        whole_life("boot from a volume").over_ipmi().node(volume),
+        whole_life("HTTP boot").node(|node| node.interfaces.boot = "redfish-https".into()),
+        flow(
+            "second boot",
+            State::Available,
+            verb(Verb::Deploy),
+            State::Active,
+        )
+        .prepared(|machine| machine.hang_boots(1)),
+    ]);
+    all
+}
+
+pub(crate) fn free_machines() -> Vec<Scenario> {
+    use State::{Active, Available, Enroll, Manageable};
+    let inspect = || flow("inspect", Manageable, verb(Verb::Inspect), Manageable);
+    let no_cleaning = |node: &mut NodeRecord| node.automated_clean = Some(false);
+    let mut all = over_both(vec![
+        flow("manage", Enroll, verb(Verb::Manage), Manageable),
+        flow("provide", Manageable, verb(Verb::Provide), Available),
+        flow("adopt", Manageable, verb(Verb::Adopt), Active)
+            .node(|node| node.interfaces.network = "noop".into()),
+        clean("clean", &["deploy.burnin_cpu"], Manageable),
+        manual_then_automated_cleaning(),
+        inspect(),
+    ]);
+    let between = ["deploy.burnin_cpu", "power.reboot", "deploy.erase_devices"];
+    all.extend([
+        flow(
+            "inspect by Redfish",
+            Manageable,
+            verb(Verb::Inspect),
+            Manageable,
+        )
+        .node(|node| node.interfaces.inspect = "redfish".into()),
+        flow(
+            "inspect, provide",
+            Manageable,
+            verb(Verb::Inspect),
+            Available,
+        )
+        .when(Manageable, verb(Verb::Provide))
+        .node(no_cleaning),
+        clean("reboot between agent steps", &between, Manageable),
+    ]);
+    all
+}
+
+pub(crate) fn instances() -> Vec<Scenario> {
+    use State::{Active, Available, Rescue, ServiceHold};
+    let held = ["deploy.burnin_cpu", "deploy.hold"];
+    let mut all = over_both(vec![
+        undeploy(),
+        service("service", &["deploy.burnin_cpu"], Active),
+        flow("rescue, unrescue", Active, rescue(), Active).when(Rescue, verb(Verb::Unrescue)),
+    ]);
+    all.extend([
+        flow(
+            "undeploy without cleaning",
+            Active,
+            verb(Verb::Delete),
+            Available,
+        )
+        .node(|node| node.automated_clean = Some(false)),
+        flow("rescue, undeploy", Active, rescue(), Available).when(Rescue, verb(Verb::Delete)),
+        service("service, hold, other steps", &held, Active)
+            .when(ServiceHold, with_steps(Verb::Service, &["power.power_on"])),
+    ]);
+    all
+}
+
+/// Flows that end early or are suspended. Their clean-up is interrupted as well.
+pub(crate) fn early_ends() -> Vec<Scenario> {
+    use State::{
+        Active, Available, CleanFailed, CleanWait, DeployFailed, InspectFailed, InspectWait,
+        Manageable, RescueFailed, RescueWait, ServiceFailed, ServiceWait, WaitCallBack,
+    };
+    let abort = || verb(Verb::Abort);
+    let switch = |request| power(request, Caller::Operator);
+    let deploy = |name, goal| flow(name, Available, verb(Verb::Deploy), goal);
+    let burn_in = ["deploy.burnin_cpu"];
+    vec![
+        deploy("deployment fails", DeployFailed)
+            .prepared(|machine| machine.fail_at("deploy.write_image")),
+        deploy("no agent calls", DeployFailed).prepared(|machine| machine.hang_boots(u32::MAX)),
+        deploy("abort a deployment", DeployFailed).during_step(WaitCallBack, abort()),
+        deploy("undeploy a deployment", Available).when(WaitCallBack, verb(Verb::Delete)),
+        deploy("reboot a boot that hangs", Active)
+            .when(WaitCallBack, switch(PowerRequest::Reboot))
+            .prepared(|machine| machine.hang_boots(1)),
+        deploy("off and on while it boots", Active)
+            .when(WaitCallBack, switch(PowerRequest::Off))
+            .when(WaitCallBack, switch(PowerRequest::On))
+            .switches_off(),
+        clean("abort a cleaning", &burn_in, CleanFailed).when(CleanWait, abort()),
+        clean(
+            "abort after a step",
+            &["deploy.flash_controller", "deploy.burnin_cpu"],
+            CleanFailed,
+        )
+        .during_step(CleanWait, abort()),
+        clean(
+            "mistyped step",
+            &["deploy.burnin_cpu", "deploy.erase_device"],
+            CleanFailed,
+        ),
+        flow(
+            "abort an inspection",
+            Manageable,
+            verb(Verb::Inspect),
+            InspectFailed,
+        )
+        .when(InspectWait, abort()),
+        flow("abort a rescue", Active, rescue(), RescueFailed).when(RescueWait, abort()),
+        service("abort a service", &burn_in, Active).during_step(ServiceWait, abort()),
+        service("service fails", &burn_in, ServiceFailed)
+            .prepared(|machine| machine.fail_at("deploy.burnin_cpu")),
+        service("no agent calls for a service, abort", &burn_in, Active)
+            .when(ServiceFailed, abort())
+            .prepared(|machine| machine.hang_boots(u32::MAX)),
+    ]
+}
+
+#[test]
+fn every_verb_has_a_scenario() {
+    let steps = baton_model::machine::Flow::ALL.map(crate::steps::scenarios);
+    let groups = [deployments(), free_machines(), instances(), early_ends()];
+    let scenarios = groups.into_iter().chain(steps).flatten();
+    let lines: Vec<Line> = scenarios.flat_map(|scenario| scenario.script).collect();
+    let is_for_users = |verb: &Verb| State::ALL.iter().any(|state| verb.is_for_users(*state));
+    for wanted in Verb::ALL.into_iter().filter(is_for_users) {
+        let has_it = |line: &Line| matches!(line.request, NodeRequest::Provision { verb, .. } if verb == wanted);
+        assert!(lines.iter().any(has_it), "`{wanted}` has no scenario");
+    }
+}

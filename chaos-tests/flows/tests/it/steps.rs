@@ -1,0 +1,164 @@
+//! A scenario for each step of the catalog, in each flow that allows it. A step without a row in
+//! [`arguments`] fails the tests.
+
+use crate::operator::verb;
+use crate::scenarios::{Scenario, flow, object, run_steps, step};
+use baton_flows::machine::Machine;
+use baton_model::machine::Flow;
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::all_steps;
+use serde_json::{Value, json};
+
+/// Steps that every interface has.
+const RESERVED: [&str; 5] = [
+    "power.power_on",
+    "power.power_off",
+    "power.reboot",
+    "deploy.hold",
+    "deploy.wait",
+];
+
+fn volumes() -> Value {
+    json!({"logical_disks": [{"raid_level": "1", "size_gb": "MAX", "is_root_volume": true}]})
+}
+
+/// The arguments of a step; `None` for the steps that every deployment has.
+fn arguments(name: &str, implementation: &str) -> Option<Value> {
+    Some(match (name, implementation) {
+        (
+            "deploy.deploy"
+            | "deploy.write_image"
+            | "deploy.prepare_instance_boot"
+            | "deploy.tear_down_agent"
+            | "deploy.boot_instance",
+            "direct" | "ramdisk",
+        ) => return None,
+        ("deploy.wait", _) => json!({"seconds": 5}),
+        ("bios.apply_configuration", _) => {
+            json!({"settings": [{"name": "Hyperthreading", "value": "On"}]})
+        }
+        ("firmware.update", _) => json!({"settings": [
+            {"component": "bmc", "url": "http://192.0.2.9/bmc.bin"},
+            {"component": "bios", "url": "http://192.0.2.9/bios.bin"},
+        ]}),
+        ("management.update_firmware", _) => json!({"firmware_images": [
+            {"url": "http://192.0.2.9/bios.bin", "checksum": "0".repeat(64), "wait": 5},
+        ]}),
+        ("raid.apply_configuration", _) => {
+            json!({"raid_config": volumes(), "delete_existing": true})
+        }
+        ("management.configure_intel_speedselect", _) => {
+            json!({"intel_speedselect_config": "0x01"})
+        }
+        (
+            "power.power_on"
+            | "power.power_off"
+            | "power.reboot"
+            | "deploy.hold"
+            | "bios.factory_reset"
+            | "raid.create_configuration"
+            | "raid.delete_configuration"
+            | "raid.clear_foreign_configuration"
+            | "management.reset_secure_boot_keys_to_default"
+            | "management.clear_secure_boot_keys"
+            | "management.clear_event_log"
+            | "management.reset_idrac"
+            | "management.clear_job_queue"
+            | "management.known_good_state",
+            _,
+        )
+        | (
+            "deploy.deploy"
+            | "bios.cache_bios_settings"
+            | "vendor.log_passthrough"
+            | "vendor.trigger_servicewait",
+            "fake",
+        ) => json!({}),
+        _ => panic!("the step {name} of '{implementation}' has no scenario: give it a row here"),
+    })
+}
+
+fn fake_hardware(node: &mut NodeRecord) {
+    let interfaces = &mut node.interfaces;
+    for slot in [
+        &mut interfaces.deploy,
+        &mut interfaces.bios,
+        &mut interfaces.firmware,
+        &mut interfaces.raid,
+        &mut interfaces.vendor,
+    ] {
+        *slot = "fake".into();
+    }
+    interfaces.network = "noop".into();
+}
+
+/// The scenario of a list of steps.
+pub(crate) fn run(name: &str, kind: Flow, steps: Vec<Value>) -> Scenario {
+    let (from, verb, goal) = match kind {
+        Flow::Clean => (State::Manageable, Verb::Clean, State::Manageable),
+        Flow::Deploy => (State::Available, Verb::Deploy, State::Active),
+        Flow::Service => (State::Active, Verb::Service, State::Active),
+    };
+    flow(name, from, run_steps(verb, steps), goal)
+        .node(|node| node.target_raid_config = object(&volumes()))
+}
+
+/// The scenario of one step. In a deployment it runs between the boot of the agent and the image.
+pub(crate) fn one(name: &str, implementation: &str, kind: Flow) -> Option<Scenario> {
+    let steps = vec![step(name, &arguments(name, implementation)?, 90)];
+    let title = format!("{} step {name} of {implementation}", kind.as_str());
+    let mut scenario = run(&title, kind, steps);
+    scenario.only_step = (kind == Flow::Deploy).then(|| name.to_owned());
+    let is_job = name.starts_with("raid.") || name.contains("firmware");
+    Some(match (name, implementation) {
+        ("vendor.trigger_servicewait", _) => {
+            // Nothing reports its end, so it times out.
+            scenario.goal = State::ServiceFailed;
+            scenario.node(fake_hardware)
+        }
+        (_, "fake") => scenario.node(fake_hardware),
+        (_, "ipmitool") => scenario.over_ipmi(),
+        ("deploy.hold", _) => {
+            let hold = match kind {
+                Flow::Clean => State::CleanHold,
+                Flow::Deploy => State::DeployHold,
+                Flow::Service => State::ServiceHold,
+            };
+            scenario.when(hold, verb(Verb::Unhold))
+        }
+        _ if is_job || name == "power.power_off" => scenario.switches_off(),
+        _ => scenario,
+    })
+}
+
+pub(crate) fn scenarios(kind: Flow) -> Vec<Scenario> {
+    let catalog = all_steps().filter(|(_, _, flow)| *flow == kind);
+    let reserved = RESERVED.map(|name| (name.to_owned(), "any", kind));
+    let steps = catalog.chain(reserved);
+    let steps = steps.filter_map(|(name, implementation, _)| one(&name, implementation, kind));
+    let mut all: Vec<Scenario> = steps.collect();
+
+    let mut staged = one("raid.delete_configuration", "redfish", kind).expect("a scenario");
+    staged.name += ", at the next start";
+    all.push(staged.prepared(Machine::stage_raid_jobs));
+
+    if kind == Flow::Clean {
+        // With fast track, these restart a machine whose agent is still running.
+        for name in ["bios.apply_configuration", "management.update_firmware"] {
+            let mut scenario = one(name, "redfish", kind).expect("a scenario");
+            let mut inspect = scenario.script[0].clone();
+            inspect.request = verb(Verb::Inspect);
+            scenario.script.insert(0, inspect);
+            scenario.name += ", after an inspection";
+            all.push(scenario);
+        }
+    }
+
+    let mut children = step("power.reboot", &json!({}), 90);
+    children["execute_on_child_nodes"] = true.into();
+    let mut for_children = run("step for child nodes", kind, vec![children]);
+    for_children.only_step = (kind == Flow::Deploy).then(|| "power.reboot".to_owned());
+    all.push(for_children);
+    all
+}

@@ -1,0 +1,492 @@
+//! One node: the replicated state, the core of its owner, and its machine. Effects are performed one at
+//! a time, so a test can stop at any of them. A clone continues on its own.
+
+use crate::operator::Operator;
+use crate::planted::Bug;
+use crate::scenarios::Scenario;
+use baton_flows::invariants::{Checker, Invariant, Violation};
+use baton_flows::machine::Machine;
+use baton_model::apply::apply;
+use baton_model::command::{
+    ActOnNode, Command, ConductorUp, EditNode, Fence, Proposal, ProposalId, Reply, Session,
+};
+use baton_model::env::Mono;
+use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount, WallMs};
+use baton_model::machine::{AgentCall, Answer, Call};
+use baton_model::node::cleanup;
+use baton_model::node::core::{Context, Effect, FirstRead, Input, Knobs, NodeCore, ReadError};
+use baton_model::node::early_end;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::{NodeError, NodeRequest};
+use baton_model::state::ClusterState;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+use uuid::Uuid;
+
+pub(crate) const NODE: NodeId = NodeId(Uuid::from_u128(43));
+
+/// Timers fire at most so often. That keeps polls few, and is less than anything takes in the machine.
+const TICK: Duration = Duration::from_secs(2);
+
+/// A node is at rest when nothing has changed for so long: enough for power sync to read and correct.
+const QUIET: Duration = Duration::from_secs(36);
+
+/// Every flow here ends within this time, with all its timeouts.
+const DEADLINE: Duration = Duration::from_secs(1500);
+
+/// A place where a flow can be interrupted.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum Point {
+    /// The core asks for a call or a proposal, which has not been performed.
+    Effect(Effect),
+    /// The core waits, and time is about to pass.
+    Wait,
+}
+
+/// A call of a former conductor that is still on its way.
+#[derive(Clone, Debug)]
+pub(crate) struct LateCall {
+    pub(crate) arrives: Mono,
+    pub(crate) call: Call,
+    /// The record as that conductor knew it.
+    pub(crate) node: Arc<NodeRecord>,
+}
+
+#[derive(Clone)]
+pub(crate) struct World {
+    pub(crate) state: ClusterState,
+    pub(crate) machine: Machine,
+    pub(crate) operator: Operator,
+    pub(crate) knobs: Arc<Knobs>,
+    pub(crate) now: Mono,
+    /// By then the node has to be at rest.
+    pub(crate) deadline: Mono,
+    pub(crate) late: Option<LateCall>,
+    /// The deploy agent sends a heartbeat while the next command is on its way to the BMC.
+    pub(crate) heartbeat_races: bool,
+    pub(crate) bug: Option<Bug>,
+    /// The last refusal of a request.
+    pub(crate) refusal: Option<NodeError>,
+    /// Every effect, if somebody wants to read them.
+    pub(crate) trace: Option<Vec<String>>,
+    pub(crate) checker: Option<Checker>,
+    violation: Option<Violation>,
+    index: u64,
+    owner: Session,
+    core: NodeCore,
+    bmc_session: Option<u32>,
+    effects: VecDeque<Effect>,
+    wake: Mono,
+    /// The node cannot be at rest before this.
+    busy_until: Mono,
+}
+
+fn context(knobs: &Knobs, now: Mono, level: u32, chance: u64) -> Context<'_> {
+    Context {
+        level,
+        now,
+        wall: WallMs(now.0),
+        lease_until: Mono(u64::MAX),
+        is_owner: true,
+        other_holds: false,
+        has_children: false,
+        relative_flashes: false,
+        parent: None,
+        usual_boot: None,
+        written: &[],
+        knobs,
+        host: "conductor",
+        chance: [chance; 6],
+    }
+}
+
+impl World {
+    pub(crate) fn new(scenario: &Scenario) -> Self {
+        let (node, knobs) = (&scenario.node, Arc::new(scenario.knobs.clone()));
+        let start = context(&knobs, Mono(0), scenario.level, 0);
+        let mut world = Self {
+            state: ClusterState::default(),
+            machine: scenario.machine(),
+            operator: Operator::new(&scenario.script),
+            core: NodeCore::new(Arc::new(node.clone()), start, FirstRead::Soon, 0),
+            checker: Some(Checker::new(node, knobs.automated_clean)),
+            knobs,
+            now: Mono(0),
+            deadline: Mono(0) + DEADLINE,
+            late: None,
+            heartbeat_races: false,
+            bug: None,
+            refusal: None,
+            trace: None,
+            violation: None,
+            index: 0,
+            owner: Session {
+                conductor: ConductorId(0),
+                incarnation: Incarnation(1),
+            },
+            bmc_session: None,
+            effects: VecDeque::new(),
+            wake: Mono(0),
+            busy_until: Mono(0) + QUIET,
+        };
+        world.commit(Command::RaiseLevel(scenario.level));
+        world.commit(Command::NodeCreate(Box::new(node.clone())));
+        world.take_over();
+        world
+    }
+
+    pub(crate) fn node(&self) -> &Arc<NodeRecord> {
+        self.state.node(NODE).expect("the node exists")
+    }
+
+    pub(crate) fn log(&mut self, line: impl FnOnce() -> String) {
+        if let Some(trace) = &mut self.trace {
+            trace.push(format!(
+                "{:7.1} s  {:.400}",
+                self.now.0 as f64 / 1e3,
+                line()
+            ));
+        }
+    }
+
+    /// The node is not at rest before `span` from now, and then as long as usual.
+    pub(crate) fn keep_busy(&mut self, span: Duration) {
+        self.busy_until = self.busy_until.max(self.now + span + QUIET);
+    }
+
+    // --- The cluster ------------------------------------------------------------------------------
+
+    pub(crate) fn commit(&mut self, command: Command) -> Reply {
+        self.index += 1;
+        let proposal = Proposal {
+            id: ProposalId {
+                conductor: ConductorId(1),
+                starts: StartCount(1),
+                seq: self.index,
+            },
+            at: WallMs(self.now.0),
+            command,
+        };
+        let before = self.state.node(NODE).map(|node| node.provision_state);
+        let reply = apply(&mut self.state, LogIndex(self.index), proposal).reply;
+        if let Some(after) = self.state.node(NODE).map(|node| node.provision_state) {
+            if before != Some(after) {
+                self.keep_busy(Duration::ZERO);
+                self.log(|| format!("=== {after}"));
+            }
+            self.observe();
+        }
+        reply
+    }
+
+    /// The owner is declared down, with all that it had in memory, and another conductor takes over.
+    pub(crate) fn take_over(&mut self) {
+        self.log(|| "takeover".to_owned());
+        self.commit(Command::ConductorDown(self.owner));
+        self.owner.conductor.0 += 1;
+        self.commit(Command::ConductorUp(ConductorUp {
+            session: self.owner,
+            host: format!("conductor-{}", self.owner.conductor).into(),
+            group: "".into(),
+            rack: "".into(),
+            drivers: Vec::new(),
+            version: "".into(),
+            page: "".into(),
+        }));
+        let context = context(&self.knobs, self.now, self.state.level(), 0);
+        self.core = NodeCore::new(
+            self.node().clone(),
+            context,
+            FirstRead::WithinInterval,
+            9000,
+        );
+        self.bmc_session = None;
+        self.effects.clear();
+        self.operator.retry_now();
+        self.keep_busy(Duration::ZERO);
+        self.step(Input::Wake);
+    }
+
+    pub(crate) fn edit(&mut self, edits: Vec<NodeEdit>) -> Reply {
+        self.log(|| format!("edit {edits:?}"));
+        let reply = self.commit(Command::NodeEdit(EditNode {
+            node: NODE,
+            expect: None,
+            edits,
+        }));
+        self.keep_busy(Duration::ZERO);
+        self.show_record();
+        reply
+    }
+
+    pub(crate) fn break_lock(&mut self) {
+        if let Some(mut command) = early_end::break_lock(&self.state, self.node(), "it hangs") {
+            self.log(|| "the lock is broken".to_owned());
+            if let (Some(bug), Some((_, changes))) = (self.bug, &mut command.outcome) {
+                bug.change_entry(changes);
+            }
+            self.commit(Command::LockBreak(command));
+            self.keep_busy(Duration::ZERO);
+            self.show_record();
+        }
+    }
+
+    pub(crate) fn request(&mut self, id: RequestId, request: NodeRequest) {
+        self.step(Input::Request {
+            asker: 0,
+            id,
+            request,
+        });
+    }
+
+    // --- The core ---------------------------------------------------------------------------------
+
+    fn show_record(&mut self) {
+        self.step(Input::Record(self.node().clone()));
+    }
+
+    fn step(&mut self, input: Input) {
+        let context = context(&self.knobs, self.now, self.state.level(), self.index);
+        for effect in self.core.step(context, input) {
+            match effect {
+                Effect::WakeAt(at) => self.wake = at,
+                Effect::Answer {
+                    answer: Err(error), ..
+                } => {
+                    self.log(|| format!("refused: {error}"));
+                    if matches!(error, NodeError::Unavailable { .. }) {
+                        self.operator.retry_now();
+                    }
+                    self.refusal = Some(error);
+                }
+                Effect::Call { .. } | Effect::Propose { .. } | Effect::SwitchRelatives { .. } => {
+                    self.effects.push_back(effect);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Performs an effect. Its response is returned, and not yet delivered.
+    pub(crate) fn perform(&mut self, effect: Effect) -> Input {
+        self.log(|| format!("{effect:?}"));
+        match effect {
+            Effect::Call { ticket, call, .. } => Input::Answer {
+                ticket,
+                result: self.call(&call),
+                rtt: Duration::ZERO,
+            },
+            Effect::Propose {
+                ticket,
+                epoch,
+                expect,
+                mut changes,
+            } => {
+                if let Some(bug) = self.bug {
+                    bug.change_entry(&mut changes);
+                }
+                let session = self.owner;
+                let result = Ok(self.commit(Command::NodeAct(ActOnNode {
+                    node: NODE,
+                    fence: Fence { session, epoch },
+                    expect,
+                    changes,
+                })));
+                Input::Proposed { ticket, result }
+            }
+            Effect::SwitchRelatives { ticket, .. } => Input::Relatives {
+                ticket,
+                result: Ok(()),
+            },
+            other => unreachable!("{other:?} has no response"),
+        }
+    }
+
+    /// Gives the core the response to an effect, after the record as the actor does.
+    pub(crate) fn deliver(&mut self, response: Input) {
+        if self.core.record().revision != self.node().revision {
+            self.show_record();
+        }
+        self.step(response);
+    }
+
+    fn call(&mut self, call: &Call) -> Result<Answer, ReadError> {
+        // The actor sends nothing under a lock that it knows to be lost.
+        let node = self.node().clone();
+        if call.needs_lease() && !node.is_locked() {
+            return Err(ReadError::NoRoom("the lock is lost".into()));
+        }
+        let calls = self.bug.map_or_else(
+            || vec![call.clone()],
+            |bug| bug.calls(call, &self.machine, &node),
+        );
+        let mut result = Ok(Answer::Done);
+        for call in calls {
+            result = match &call {
+                Call::Agent(call) => self.machine.call_agent(&node, call).map_err(Into::into),
+                _ => self
+                    .machine
+                    .call_bmc(&mut self.bmc_session, &call)
+                    .map_err(Into::into),
+            };
+        }
+        self.observe();
+        result
+    }
+
+    fn observe(&mut self) {
+        let node = self.state.node(NODE).expect("the node exists");
+        if let Some(checker) = &mut self.checker
+            && let Err(violation) = checker.observe(node, &self.machine)
+        {
+            self.violation.get_or_insert(violation);
+        }
+    }
+
+    // --- Time -------------------------------------------------------------------------------------
+
+    /// The next point; `None` once the node is at rest, or will never be.
+    pub(crate) fn next_point(&mut self) -> Option<Point> {
+        if let Some(late) = self.late.take_if(|late| late.arrives <= self.now) {
+            self.arrive(&late);
+        }
+        if self.effects.is_empty() {
+            self.operate();
+        }
+        if self.violation.is_some() || self.now > self.deadline {
+            return None;
+        }
+        if let Some(effect) = self.effects.pop_front() {
+            return Some(Point::Effect(effect));
+        }
+        let state = self.node().provision_state;
+        let is_busy = self.now < self.busy_until
+            || self.node().is_locked()
+            || state.is_working()
+            || state.is_waiting() && !state.as_str().ends_with("hold")
+            || self.machine.is_writing()
+            || self.late.is_some()
+            || cleanup::is_due(self.node())
+            || self.node().unfinished.eject && !self.node().unfinished.job;
+        is_busy.then_some(Point::Wait)
+    }
+
+    /// Goes past a point without an interruption.
+    pub(crate) fn pass(&mut self, point: Point) {
+        match point {
+            Point::Effect(effect) => {
+                if matches!(&effect, Effect::Call { call, .. } if call.is_write())
+                    && std::mem::take(&mut self.heartbeat_races)
+                {
+                    self.machine.hasten_heartbeat();
+                    self.advance_machine();
+                }
+                let response = self.perform(effect);
+                self.deliver(response);
+            }
+            Point::Wait => self.wait(),
+        }
+    }
+
+    fn wait(&mut self) {
+        let late = self.late.as_ref().map(|late| late.arrives);
+        let events = [self.machine.next_event(), late, self.operator.next_event()];
+        let next = events.into_iter().flatten().fold(self.wake, Mono::min);
+        self.now = next.max(self.now + TICK);
+        self.advance_machine();
+        if self.wake <= self.now {
+            self.step(Input::Wake);
+        }
+    }
+
+    fn advance_machine(&mut self) {
+        let node = self.node().clone();
+        let heartbeat = self.machine.advance(self.now, &node);
+        self.observe();
+        if let Some(heartbeat) = heartbeat {
+            self.request(RequestId("".into()), NodeRequest::Heartbeat(heartbeat));
+        }
+    }
+
+    /// Time passes in which no conductor manages the node.
+    pub(crate) fn outage(&mut self, span: Duration) {
+        self.now = self.now + span;
+        let node = self.node().clone();
+        self.machine.advance(self.now, &node);
+    }
+
+    fn arrive(&mut self, late: &LateCall) {
+        self.log(|| format!("late: {:?}", late.call));
+        match &late.call {
+            Call::Agent(AgentCall::Connect(network)) => {
+                self.machine.connect_late(&late.node, *network);
+            }
+            // Nobody reads the response.
+            Call::Agent(call) => drop(self.machine.call_agent(&late.node, call)),
+            call => drop(self.machine.call_bmc(&mut None, call)),
+        }
+        self.observe();
+    }
+
+    /// Runs until the node is at rest, and checks it there.
+    pub(crate) fn finish(&mut self) -> Result<(), Violation> {
+        // Far more than the longest timeout needs: the limit ends a core that never waits.
+        for _ in 0..20_000 {
+            let Some(point) = self.next_point() else {
+                if let Some(violation) = self.violation.take() {
+                    return Err(violation);
+                }
+                let node = self.node().clone();
+                let checker = self.checker.as_mut().expect("a checker");
+                return checker.at_rest(&node, &self.machine);
+            };
+            self.pass(point);
+        }
+        Invariant::AtRest.ensure(false, "the core never stops")
+    }
+
+    /// All that matters for what can be done next with a node that is at rest.
+    pub(crate) fn rest_state(&self) -> String {
+        let (node, machine) = (self.node(), &self.machine);
+        let keys: Vec<String> = node
+            .driver_internal_info
+            .to_map()
+            .into_iter()
+            .map(|(key, _)| key)
+            .collect();
+        let record = (
+            node.provision_state,
+            node.power_state,
+            node.maintenance,
+            node.unfinished,
+        );
+        let is_fenced = node.unfenced.is_none();
+        let inside = (
+            machine.system(node),
+            machine.agent_serves(),
+            machine.medium().is_some(),
+        );
+        let has_data = self.checker.as_ref().map(Checker::has_tenant_data);
+        format!(
+            "{:?}",
+            (
+                record,
+                keys,
+                is_fenced,
+                inside,
+                machine.connections(),
+                has_data
+            )
+        )
+    }
+
+    /// Has the operator bring the node to `available`, from wherever it is.
+    pub(crate) fn recover(&mut self) {
+        self.operator.recover();
+        self.machine.hang_boots(0);
+        self.deadline = self.deadline.max(self.now + DEADLINE);
+        self.keep_busy(Duration::ZERO);
+    }
+}
