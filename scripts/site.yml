@@ -68,6 +68,7 @@ nav:
   - Explanation:
       - explanation/power-sync.md
       - explanation/takeover.md
+      - explanation/interruptions.md
       - explanation/compute-events.md
   - Development:
       - develop/bmc-sim.md
@@ -106,3 +107,4 @@ nav:
           - adr/0032-config-drives-as-signed-urls.md
           - adr/0033-send-each-job-of-a-bmc-once.md
           - adr/0034-keep-console-output-in-the-memory-of-two-conductors.md
+          - adr/0035-end-work-early-in-one-function.md
