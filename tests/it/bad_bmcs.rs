@@ -292,7 +292,7 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
         eprintln!("{case}: {node}");
         bench.faults(node, words);
     }
-    bench.faults(&vague, "does not know the power state");
+    bench.faults(&vague, "reports no power state");
     bench.reads("twin", "two nodes cannot control one machine");
     assert_eq!(bench.dev.nodes(1)["twin"]["provision_state"], "enroll");
     // Either it was told again, or the user reads that it was not; never is the record wrong.

@@ -48,7 +48,7 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
         let timeline = live["live"]["timeline"].to_string();
         for seen in [
             "fetched the image: 100 %",
-            "the deploy agent called",
+            "heartbeat of the deploy agent",
             "deploy.write_image",
         ] {
             assert!(timeline.contains(seen), "{seen}: {timeline}");
