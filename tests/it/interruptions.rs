@@ -109,13 +109,12 @@ impl<'a> Node<'a> {
         self.reaches(state)
     }
 
-    /// Waits until the node is not locked, in one of these states.
-    fn rests(&self, states: &[&str]) -> Value {
-        eventually(&format!("{states:?}"), || {
+    /// Waits until the node is in this state and not locked, whatever states come before.
+    fn rests(&self, state: &str) {
+        eventually(state, || {
             let node = self.record();
-            let is_there = states.iter().any(|state| node["provision_state"] == *state);
-            (is_there && node["reservation"].is_null()).then_some(node)
-        })
+            (node["provision_state"] == state && node["reservation"].is_null()).then_some(())
+        });
     }
 
     /// Sends a power request, and waits until the record has this state.
@@ -168,7 +167,7 @@ impl<'a> Node<'a> {
     /// Waits until the agent is in this step, and the node waits for it.
     fn waits_in(&self, state: &str, step: &str) {
         eventually(step, || self.has_done("step-started", step).then_some(()));
-        self.rests(&[state]);
+        self.rests(state);
     }
 
     fn is_on(&self) -> bool {
@@ -283,36 +282,43 @@ fn fast_track_does_not_skip_automated_cleaning_after_a_manual_one() {
 fn a_machine_with_disable_power_off_goes_through_all_flows_and_is_never_off() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = start(data.path(), SHORT, false);
-    for node in Node::both(&dev) {
-        node.go("manage", "manageable");
+    let [node, redfish] = Node::both(&dev);
+    for node in [&node, &redfish] {
         node.switch("power on", "power on");
         node.set("/disable_power_off", true.into());
-        node.set("/automated_clean", true.into());
-        node.set("/inspect_interface", "agent".into());
-        assert_eq!(
-            node.go("inspect", "manageable")["properties"]["memory_mb"],
-            16384
-        );
-        node.run("clean", steps("power", "reboot"));
-        node.reaches("manageable");
-        node.go("provide", "available");
-        node.set_image();
-        node.go("active", "active");
-        assert!(node.has_done("step-finished", "write_image"));
-        node.runs_from_its_disk();
-        node.run("service", steps("deploy", "burnin_cpu"));
+    }
+    // baton waits 15 s after each reset of a Redfish machine, so that one is only deployed.
+    redfish.provision("active");
+
+    node.go("manage", "manageable");
+    node.set("/automated_clean", true.into());
+    node.set("/inspect_interface", "agent".into());
+    assert_eq!(
+        node.go("inspect", "manageable")["properties"]["memory_mb"],
+        16384
+    );
+    let off = json!({"target": "clean", "clean_steps": steps("power", "power_off")});
+    assert_eq!(node.send("PUT", "/states/provision", &off), None);
+    node.run("clean", steps("power", "reboot"));
+    node.reaches("manageable");
+    node.go("provide", "available");
+    node.set_image();
+    node.provision("active");
+    for node in [&node, &redfish] {
         node.reaches("active");
+        assert!(node.has_done("step-finished", "write_image"));
+        assert!(node.last("lockdown").is_some());
         node.runs_from_its_disk();
-        node.go("deleted", "available");
-        assert_eq!(
-            node.last("step-finished").expect("a step")["step"],
-            "erase_devices"
-        );
-        node.go("manage", "manageable");
-        // Whether this step is refused or fails, it must not be carried out.
-        let off = json!({"target": "clean", "clean_steps": steps("power", "power_off")});
-        node.send("PUT", "/states/provision", &off);
-        node.rests(&["manageable", "clean failed"]);
+    }
+    node.run("service", steps("deploy", "burnin_cpu"));
+    node.reaches("active");
+    node.runs_from_its_disk();
+    node.go("deleted", "available");
+    assert_eq!(
+        node.last("step-finished").expect("a step")["step"],
+        "erase_devices"
+    );
+    for node in [&node, &redfish] {
         let edges = node.entries("journal", "edge");
         assert!(
             edges.iter().all(|entry| entry["edge"] != "off"),
@@ -333,11 +339,8 @@ fn an_aborted_service_returns_the_machine_to_its_instance() {
         node.run("service", steps("deploy", "burnin_cpu"));
         node.waits_in("service wait", "burnin_cpu");
         node.provision("abort");
-        if node.rests(&["service failed", "active"])["provision_state"] != "active" {
-            node.must("DELETE", "/maintenance", &Value::Null);
-            node.provision("abort");
-        }
-        node.reaches("active");
+        // It is `service failed` until the instance has been started.
+        node.rests("active");
         node.runs_from_its_disk();
         assert!(!node.has_valid_token());
     }
@@ -348,27 +351,36 @@ fn an_aborted_service_returns_the_machine_to_its_instance() {
 fn a_node_that_waits_for_its_agent_obeys_its_operator() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = start(data.path(), ENDLESS, false);
-    let [other, node] = Node::both(&dev);
+    let [node, other] = Node::both(&dev);
+    // With a mistyped address, the machine finds nothing to boot.
+    let port = node.must("GET", "/ports", &Value::Null)["ports"][0]["uuid"].take();
+    let port = format!("/v1/ports/{}", port.as_str().expect("a port"));
+    let patch = json!([{"op": "replace", "path": "/address", "value": "02:00:00:00:00:99"}]);
+    exchange(dev.api(1), "PATCH", &port, &patch.to_string()).expect("another address");
     node.set("/network_interface", "flat".into());
     let vif = "0b5a6f0e-5c1d-4c55-9d0b-2f6f3c1e7a11";
     node.must("POST", "/vifs", &json!({ "id": vif }));
     node.provision("active");
-    node.waits_in("wait call-back", "write_image");
+    node.rests("wait call-back");
 
     node.must("DELETE", &format!("/vifs/{vif}"), &Value::Null);
     assert_eq!(node.must("GET", "/vifs", &Value::Null)["vifs"], json!([]));
 
-    let boot = node.last("boot");
+    let boot = eventually("a boot", || node.last("boot"));
     node.switch("rebooting", "power on");
-    eventually("another boot", || (node.last("boot") != boot).then_some(()));
+    eventually("another boot from the network", || {
+        node.last("boot")
+            .filter(|last| *last != boot && last["device"] == "network")
+    });
 
-    node.rests(&["wait call-back"]);
+    node.rests("wait call-back");
     node.switch("power off", "power off");
     let edges = node.entries("journal", "edge");
     other.await_power_sync();
     assert!(!node.is_on());
     assert_eq!(node.entries("journal", "edge"), edges, "it stays off");
 
+    node.rests("wait call-back");
     assert_eq!(
         node.send("DELETE", "", &Value::Null),
         None,
@@ -377,5 +389,12 @@ fn a_node_that_waits_for_its_agent_obeys_its_operator() {
     node.must("PUT", "/maintenance", &json!({"reason": "broken"}));
     node.must("DELETE", "", &Value::Null);
     assert!(!dev.nodes(1).contains_key(node.name));
+
+    // The step that the agent is in does not survive, and neither does the deployment.
+    other.provision("active");
+    other.waits_in("wait call-back", "write_image");
+    other.switch("power off", "power off");
+    other.reaches("deploy failed");
+    assert!(!other.is_on());
     dev.stop();
 }
