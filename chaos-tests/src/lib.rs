@@ -2,12 +2,13 @@
 //!
 //! The conductors are the production ones: their actors, their consensus core, their log and its formats. Only the ports
 //! are the simulation's. A [`scenario`] is run in a [`world`]; its [`world::nemesis`] makes trouble, clients do their
-//! [`workload`], machines stand in a [`farm`], an [`oracle`] watches what is committed, and [`invariants`] judge. The
-//! same seed gives the same [`trace`]. `docs/develop/chaos.md` tells how to use it.
+//! [`workload`], machines stand in a [`farm`] or run [`flows`], an [`oracle`] watches what is committed, and
+//! [`invariants`] judge. The same seed gives the same [`trace`]. `docs/develop/chaos.md` tells how to use it.
 
 pub mod blackbox;
 pub mod compute;
 pub mod farm;
+pub mod flows;
 pub mod invariants;
 pub mod oracle;
 pub mod plant;

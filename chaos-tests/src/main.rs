@@ -34,6 +34,9 @@ struct Arguments {
     /// Machines.
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..=200))]
     machines: u64,
+    /// Further machines, which run provisioning flows.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=200))]
+    flow_machines: u64,
     /// Seconds of trouble in each run.
     #[arg(long, default_value_t = 20)]
     trouble_s: u64,
@@ -88,6 +91,7 @@ fn main() -> anyhow::Result<ExitCode> {
             seed,
             conductors: arguments.conductors,
             machines: arguments.machines,
+            flow_machines: arguments.flow_machines,
             trouble_ms: arguments.trouble_s * 1000,
             temper: arguments.temper,
             plant: arguments.plant,
@@ -142,6 +146,14 @@ fn describe(report: &Report, arguments: &Arguments) -> String {
         format!("    requests: {}", counts(&report.answers)),
         format!("    trouble: {}", counts(&report.injections)),
     ];
+    if report.plan.flow_machines > 0 {
+        let (users, late) = (counts(&report.user_requests), report.late_requests);
+        lines.extend([
+            format!("    flows completed: {}", counts(&report.completed)),
+            format!("    flows ended early: {}", counts(&report.ended_early)),
+            format!("    their users: {users}; late requests: {late}"),
+        ]);
+    }
     if arguments.trace {
         lines.extend(report.trace.iter().cloned());
     }
@@ -163,10 +175,11 @@ fn describe(report: &Report, arguments: &Arguments) -> String {
 /// The command that repeats a run.
 fn again(plan: &Plan) -> String {
     format!(
-        "cargo run -p baton-chaos-tests -- --seed {} --conductors {} --machines {} --trouble-s {} --temper {} --plant {} --trace",
+        "cargo run -p baton-chaos-tests -- --seed {} --conductors {} --machines {} --flow-machines {} --trouble-s {} --temper {} --plant {} --trace",
         plan.seed,
         plan.conductors,
         plan.machines,
+        plan.flow_machines,
         plan.trouble_ms / 1000,
         plan.temper,
         plan.plant,

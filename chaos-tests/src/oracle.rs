@@ -98,6 +98,12 @@ impl Oracle {
         inner.nodes.get(&node)?.last()?.record.clone()
     }
 
+    /// The record of a node after its change of this number, counted from zero.
+    #[must_use]
+    pub fn version(&self, node: NodeId, number: usize) -> Option<Arc<NodeRecord>> {
+        self.inner().nodes.get(&node)?.get(number)?.record.clone()
+    }
+
     /// Where members did not agree.
     #[must_use]
     pub fn disagreements(&self) -> Vec<Disagreement> {

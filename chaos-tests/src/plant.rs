@@ -27,6 +27,10 @@ pub enum Plant {
     LoseEvents,
     /// Every batch of events is sent by two notifiers, which know nothing of each other.
     TwoNotifiers,
+    /// In flows: the deploy agent gets another step in place of the one that erases disks.
+    SkipErase,
+    /// In flows: the networks of a node in a stable state are not repaired after a late request.
+    SkipRepair,
 }
 
 impl fmt::Display for Plant {
@@ -42,6 +46,8 @@ impl fmt::Display for Plant {
             Self::NoSync => "no-sync",
             Self::LoseEvents => "lose-events",
             Self::TwoNotifiers => "two-notifiers",
+            Self::SkipErase => "skip-erase",
+            Self::SkipRepair => "skip-repair",
         })
     }
 }

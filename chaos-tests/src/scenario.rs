@@ -1,7 +1,8 @@
 //! A run from its seed to its verdict: a cluster is founded, machines are enrolled, trouble comes, trouble ends,
 //! everything heals, and the invariants are checked.
 
-use crate::invariants::{self, Violation, unhealed};
+use crate::flows::FlowMachine;
+use crate::invariants::{self, Violation, unhealed, unsettled};
 use crate::plant::Plant;
 use crate::workload::{Ask, Call, Told};
 use crate::world::World;
@@ -18,6 +19,10 @@ const ENROLMENT_LIMIT_MS: u64 = 30_000;
 /// How long everything may take to heal: sessions, takeovers, a power fault's recovery and a power change after it.
 const HEALING_LIMIT_MS: u64 = 90_000;
 
+/// How long flows may take after that to come to rest: a callback timeout, and a clean-up that pauses
+/// for 120 s.
+const SETTLING_LIMIT_MS: u64 = 180_000;
+
 /// For how long it must then stay healed: two rounds of power sync.
 const STEADY_MS: u64 = 7_000;
 
@@ -30,6 +35,8 @@ pub struct Plan {
     pub conductors: u64,
     /// Machines.
     pub machines: u64,
+    /// Further machines, which run provisioning flows.
+    pub flow_machines: u64,
     /// How long trouble lasts, in simulated milliseconds; zero for a run without any.
     pub trouble_ms: u64,
     /// What kinds of trouble.
@@ -46,10 +53,27 @@ impl Plan {
             seed,
             conductors: 3,
             machines: 6,
+            flow_machines: 0,
             trouble_ms: 20_000,
             temper: Temper::Mixed,
             plant: Plant::None,
         }
+    }
+
+    /// The same with six more machines that run flows, and a minute of trouble.
+    #[must_use]
+    pub const fn with_flows(seed: u64) -> Self {
+        Self {
+            flow_machines: 6,
+            trouble_ms: 60_000,
+            ..Self::of(seed)
+        }
+    }
+
+    /// Whether conductors have `fast_track`: in runs with flows and an even seed.
+    #[must_use]
+    pub const fn has_fast_track(&self) -> bool {
+        self.flow_machines > 0 && self.seed.is_multiple_of(2)
     }
 }
 
@@ -74,12 +98,20 @@ pub struct Report {
     pub answers: BTreeMap<&'static str, u64>,
     /// How often each kind of trouble was made.
     pub injections: BTreeMap<&'static str, u64>,
+    /// The flows that have reached their target, by kind.
+    pub completed: BTreeMap<&'static str, u64>,
+    /// The flows that have ended early, by kind.
+    pub ended_early: BTreeMap<&'static str, u64>,
+    /// The other requests of their users that have succeeded, by kind.
+    pub user_requests: BTreeMap<&'static str, u64>,
+    /// Requests for networks and volumes that arrived after their sender had lost the lock.
+    pub late_requests: usize,
 }
 
 /// Runs a plan.
 #[must_use]
 pub fn run(plan: Plan) -> Report {
-    let mut world = World::new(plan.seed, plan.conductors, plan.machines, plan.plant);
+    let mut world = World::new(plan);
     let mut violations = Vec::new();
     if let Err(what) = prologue(&mut world) {
         violations.push(Violation {
@@ -116,7 +148,10 @@ fn prologue(world: &mut World) -> Result<(), String> {
     }
     let enrolled = world.wait(ENROLMENT_LIMIT_MS, 250, |world| {
         let nodes = world.workload.nodes().to_vec();
-        let mut done = true;
+        let mut done = !world
+            .fleet()
+            .each(FlowMachine::is_enrolled)
+            .contains(&false);
         for (node, _) in nodes {
             let record = world.oracle().newest(node);
             let ask = match record.as_deref() {
@@ -154,12 +189,16 @@ fn trouble(world: &mut World, plan: Plan) {
     world.wait(trouble_ms.max(5_000), 1000, |_| false);
     Nemesis::heal(world);
     world.clients_work = false;
+    let is_quiet = |world: &mut World| {
+        unhealed(world).is_empty() && world.users.are_idle() && unsettled(world).is_empty()
+    };
     let healed = world.wait(HEALING_LIMIT_MS, 100, |world| unhealed(world).is_empty());
     if healed {
         world.trace().note("everything has healed");
+        world.wait(SETTLING_LIMIT_MS, 100, is_quiet);
         // A machine that is found to differ in the next round had only seemed so.
         world.wait(STEADY_MS, 1000, |_| false);
-        world.wait(STEADY_MS, 100, |world| unhealed(world).is_empty());
+        world.wait(STEADY_MS, 100, is_quiet);
     }
 }
 
@@ -167,6 +206,15 @@ fn report(world: &World, plan: Plan, violations: Vec<Violation>) -> Report {
     let mut answers = BTreeMap::new();
     for call in world.workload.history().all().values() {
         *answers.entry(kind_of(call)).or_default() += 1;
+    }
+    let (mut completed, mut ended_early) = (BTreeMap::new(), BTreeMap::new());
+    for outcome in world.fleet().each(|one| one.outcomes.clone()).concat() {
+        let counts = if outcome.is_complete {
+            &mut completed
+        } else {
+            &mut ended_early
+        };
+        *counts.entry(outcome.kind.name()).or_default() += 1;
     }
     let machines = world.farm().machines();
     Report {
@@ -179,6 +227,10 @@ fn report(world: &World, plan: Plan, violations: Vec<Violation>) -> Report {
         commands: machines.iter().map(|machine| machine.ledger.len()).sum(),
         answers,
         injections: world.nemesis.made.clone(),
+        completed,
+        ended_early,
+        user_requests: world.users.done.clone(),
+        late_requests: world.fleet().each(FlowMachine::late_requests).iter().sum(),
     }
 }
 

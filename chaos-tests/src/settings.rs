@@ -27,18 +27,24 @@ pub const SYNC_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a request to the compute service may take.
 pub const COMPUTE_LIMIT: Duration = Duration::from_secs(2);
 
+/// The limit of each waiting state: several boots, each with a takeover in it.
+const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// With fast track, an agent is used again if it has called within this time.
+const FAST_TRACK_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The settings of the conductor of `host`.
 #[must_use]
-pub fn conductor(name: &str, host: Host, plant: Plant) -> Settings {
+pub fn conductor(name: &str, host: Host, plant: Plant, fast_track: bool) -> Settings {
     Settings {
-        nodes: nodes(plant),
+        nodes: baton_flows::nodes::knobs(nodes(plant, fast_track), CALLBACK_TIMEOUT),
         pool: pool(),
         outbox: outbox(),
         profile: Profile {
             host: name.into(),
             group: "".into(),
             rack: format!("rack-{host}").into(),
-            drivers: vec!["ipmi".into()],
+            drivers: vec!["ipmi".into(), "redfish".into()],
             page: "".into(),
         },
         stale_after: SYNC_INTERVAL * 3,
@@ -54,7 +60,7 @@ fn outbox() -> OutboxSettings {
     }
 }
 
-fn nodes(plant: Plant) -> Knobs {
+fn nodes(plant: Plant, fast_track: bool) -> Knobs {
     Knobs {
         sync_interval: Some(SYNC_INTERVAL).filter(|_| plant != Plant::NoSync),
         recovery_interval: Some(Duration::from_secs(4)),
@@ -62,6 +68,7 @@ fn nodes(plant: Plant) -> Knobs {
         soft_timeout: Duration::from_secs(15),
         lock_wait: Duration::from_secs(3),
         notify: true,
+        fast_track: fast_track.then_some(FAST_TRACK_TIMEOUT),
         ..Knobs::default()
     }
 }

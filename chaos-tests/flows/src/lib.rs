@@ -5,3 +5,5 @@
 
 pub mod invariants;
 pub mod machine;
+pub mod nodes;
+pub mod requests;

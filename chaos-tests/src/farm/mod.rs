@@ -9,6 +9,7 @@ mod port;
 
 pub use machine::{Machine, Received};
 pub use port::FarmPort;
+pub(crate) use port::{address, silent};
 
 use crate::rng::Rng;
 use crate::timeline::Timeline;
@@ -26,6 +27,15 @@ const DELAY_MS: (u64, u64) = (2, 12);
 /// One packet in fifty finds the BMC busy and waits so long. Less than twice the margin of a session.
 const SLOW_ONE_IN: u64 = 50;
 const SLOW_MS: (u64, u64) = (50, 250);
+
+/// How long a packet between a conductor and a machine takes, in milliseconds.
+pub(crate) const fn packet_delay(chance: &mut Rng) -> u64 {
+    let mut delay = chance.between(DELAY_MS.0, DELAY_MS.1);
+    if chance.below(SLOW_ONE_IN) == 0 {
+        delay += chance.between(SLOW_MS.0, SLOW_MS.1);
+    }
+    delay
+}
 
 /// What is asked of a BMC.
 #[derive(Clone, Copy, Debug)]
@@ -171,6 +181,12 @@ impl Farm {
         }
     }
 
+    /// Whether this conductor reaches no machine.
+    #[must_use]
+    pub fn is_cut(&self, host: Host) -> bool {
+        self.inner().cut.contains(&host)
+    }
+
     // --- Conversations ------------------------------------------------------------------------------
 
     pub(crate) fn ask(
@@ -199,10 +215,7 @@ impl Farm {
 
 impl Inner {
     fn send(&mut self, event: Event) {
-        let mut delay = self.chance.between(DELAY_MS.0, DELAY_MS.1);
-        if self.chance.below(SLOW_ONE_IN) == 0 {
-            delay += self.chance.between(SLOW_MS.0, SLOW_MS.1);
-        }
+        let delay = packet_delay(&mut self.chance);
         self.due.send(delay, event);
     }
 

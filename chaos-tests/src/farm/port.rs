@@ -109,7 +109,7 @@ impl FarmPort {
     }
 }
 
-fn address(target: &BmcTarget) -> &str {
+pub(crate) fn address(target: &BmcTarget) -> &str {
     match target {
         BmcTarget::Ipmi(ipmi) => &ipmi.address,
         BmcTarget::Redfish(redfish) => &redfish.origin,
@@ -117,7 +117,7 @@ fn address(target: &BmcTarget) -> &str {
     }
 }
 
-fn silent(address: &str, operation: &'static str, within: Duration) -> BmcError {
+pub(crate) fn silent(address: &str, operation: &'static str, within: Duration) -> BmcError {
     BmcError::Silent {
         bmc: address.into(),
         operation,

@@ -21,14 +21,12 @@ pub(super) fn check(world: &World) -> Vec<String> {
         .collect();
     let history = world.oracle().nodes();
     let mut wrong = Vec::new();
-    for (node, versions) in &history {
-        wrong.extend(unfounded_intents(*node, versions, &calls));
-    }
     for machine in world.farm().machines() {
         let versions = history
             .get(&machine.node)
             .map(Vec::as_slice)
             .unwrap_or_default();
+        wrong.extend(unfounded_intents(machine.node, versions, &calls));
         let unfounded = machine
             .ledger
             .iter()

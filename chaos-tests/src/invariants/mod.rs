@@ -7,12 +7,14 @@ mod acknowledged;
 mod agreement;
 mod asked_for;
 mod drained;
+mod flows;
 mod fresh;
 mod healed;
 mod one_commander;
 mod one_lease;
 mod told;
 
+pub use flows::unsettled;
 pub use healed::unhealed;
 
 use crate::trace::short;
@@ -47,6 +49,7 @@ const ALL: &[(&str, Check)] = &[
     ("drained", drained::check),
     ("fresh", fresh::check),
     ("healed", healed::check),
+    ("flows", flows::check),
 ];
 
 /// Everything that is wrong with a run.

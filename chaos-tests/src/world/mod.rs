@@ -16,9 +16,11 @@ pub mod stream;
 
 use crate::compute::Nova;
 use crate::farm::Farm;
+use crate::flows::{Fleet, Users};
 use crate::oracle::Oracle;
 use crate::plant::Plant;
 use crate::rng::Rng;
+use crate::scenario::Plan;
 use crate::trace::Trace;
 use crate::workload::{Ask, Workload};
 use baton_cluster::kv::mem::MemDisk;
@@ -55,6 +57,8 @@ pub struct World {
     around: Surroundings,
     /// The clients.
     pub workload: Workload,
+    /// The users of the machines that run flows.
+    pub users: Users,
     /// The trouble.
     pub nemesis: Nemesis,
     /// Whether clients send requests.
@@ -68,14 +72,20 @@ pub struct World {
 }
 
 impl World {
-    /// A world of `hosts` conductors, none of which has started, and `machines` machines.
+    /// The world of a plan. No conductor has started.
     #[must_use]
-    pub fn new(seed: u64, hosts: u64, machines: u64, plant: Plant) -> Self {
+    pub fn new(plan: Plan) -> Self {
+        let (seed, hosts, machines, plant) =
+            (plan.seed, plan.conductors, plan.machines, plan.plant);
         let chance = Rng::seeded(seed);
         let trace = Trace::default();
         trace.note(format_args!(
             "a world of {hosts} conductors and {machines} machines from seed {seed}, planted bug: {plant}"
         ));
+        let fast_track = plan.has_fast_track();
+        if fast_track {
+            trace.note("conductors have fast_track");
+        }
         let farm = Farm::new(chance.child("farm"), trace.clone());
         let workload = Workload::new(chance.child("workload"), trace.clone(), machines);
         let mut power = chance.child("power");
@@ -99,6 +109,8 @@ impl World {
         let around = Surroundings {
             net: Net::new(chance.child("network")),
             farm,
+            fleet: Fleet::new(chance.child("fleet"), &trace, plan.flow_machines),
+            fast_track,
             nova: Nova::new(chance.child("compute"), trace.clone()),
             oracle: Oracle::new(trace.clone()),
             trace: trace.clone(),
@@ -107,6 +119,7 @@ impl World {
         };
         Self {
             now: 0,
+            users: Users::new(chance.child("users"), trace.clone(), plan.flow_machines),
             nemesis: Nemesis::new(chance.child("nemesis"), trace),
             to_be_drained: BTreeSet::new(),
             operators: chance.child("operators"),
@@ -143,6 +156,12 @@ impl World {
     #[must_use]
     pub const fn farm(&self) -> &Farm {
         &self.around.farm
+    }
+
+    /// The machines that run flows.
+    #[must_use]
+    pub const fn fleet(&self) -> &Fleet {
+        &self.around.fleet
     }
 
     /// The compute service.
@@ -197,6 +216,7 @@ impl World {
         self.around.trace.set_now(self.now);
         self.around.net.deliver(self.now);
         self.around.farm.deliver(self.now);
+        self.fleet().deliver(self.now, self.oracle(), self.farm());
         self.around.nova.deliver(self.now);
         Nemesis::step(self);
         self.manage_services();
@@ -206,6 +226,8 @@ impl World {
         if self.clients_work {
             self.workload.step(self.now, &self.processes);
         }
+        self.users
+            .step(&self.around.fleet, &self.processes, self.clients_work);
         for (host, process) in &mut self.processes {
             let paused = self
                 .hosts

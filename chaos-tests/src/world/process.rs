@@ -8,6 +8,7 @@ use super::net::{Host, Net};
 use super::options::options;
 use crate::compute::{Nova, NovaPort};
 use crate::farm::{Asker, Farm, FarmPort};
+use crate::flows::{Fleet, FleetPort};
 use crate::oracle::{Deaf, Observer, Oracle};
 use crate::plant::Plant;
 use crate::rng::Rng;
@@ -41,6 +42,10 @@ pub struct Surroundings {
     pub net: Net,
     /// The machines.
     pub farm: Farm,
+    /// The machines that run flows.
+    pub fleet: Fleet,
+    /// Whether conductors have `fast_track`.
+    pub fast_track: bool,
     /// The compute service.
     pub nova: Nova,
     /// Who watches what is committed.
@@ -242,6 +247,12 @@ async fn assemble(
     observer.attach(state.clone());
 
     let port = Arc::new(FarmPort::new(around.farm.clone(), host, boot, around.plant));
+    let machines = Arc::new(FleetPort {
+        fleet: around.fleet.clone(),
+        farm: port.clone(),
+        me: Asker { host, boot },
+        plant: around.plant,
+    });
     let lease = Arc::new(Lease::new(env.clone(), state.clone(), me));
     let nova = NovaPort::new(
         around.nova.clone(),
@@ -261,10 +272,10 @@ async fn assemble(
         lease: lease.clone(),
         last_check: Arc::new(Watched {
             lease: lease.clone(),
-            port: port.clone(),
+            port,
             plant: around.plant,
         }),
-        bmc: port,
+        bmc: machines.clone(),
         compute: Some(Arc::new(nova)),
         periods: settings::SESSIONS,
         prefix: BlockPrefix::default(),
@@ -273,8 +284,9 @@ async fn assemble(
         runtime: Handle::current(),
         bmc_runtime: Handle::current(),
     };
-    let settings = settings::conductor(&name, host, around.plant);
+    let settings = settings::conductor(&name, host, around.plant, around.fast_track);
     let actors = baton_actors::Conductor::start(parts, settings);
+    actors.set_agents(machines);
     if around.plant == Plant::SkipLeaseCheck {
         tokio::task::spawn_local(async move {
             loop {

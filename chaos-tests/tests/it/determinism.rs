@@ -29,6 +29,14 @@ fn a_run_full_of_trouble_is_the_same_twice() {
 }
 
 #[test]
+fn a_run_with_flows_is_the_same_twice() {
+    assert_repeats(Plan {
+        trouble_ms: 20_000,
+        ..Plan::with_flows(2)
+    });
+}
+
+#[test]
 fn other_seeds_give_other_traces() {
     assert_ne!(run(Plan::of(1)).digest, run(Plan::of(2)).digest);
 }

@@ -94,3 +94,34 @@ fn events_that_are_lost_are_caught() {
 fn events_that_two_send_are_caught() {
     assert_caught(Plant::TwoNotifiers, &["told"]);
 }
+
+/// The plant is caught by this invariant of flows, and the same run without it is clean.
+fn assert_caught_in_flows(plant: Plant, invariant: &str) {
+    // Many flows and late requests in a short run: the cost of a run is mostly its length.
+    let plan = |seed, plant| Plan {
+        machines: 1,
+        flow_machines: 12,
+        trouble_ms: 30_000,
+        temper: Temper::Isolating,
+        plant,
+        ..Plan::of(seed)
+    };
+    let is_caught = |seed: &u64| {
+        let violations = run(plan(*seed, plant)).violations;
+        let mut violations = violations.iter();
+        violations.any(|one| one.invariant == "flows" && one.what.starts_with(invariant))
+    };
+    let seed = (1..=SEEDS_MAX).find(is_caught);
+    let seed = seed.unwrap_or_else(|| panic!("no seed caught {plant}"));
+    assert_eq!(run(plan(seed, Plant::None)).violations, [], "seed {seed}");
+}
+
+#[test]
+fn flows_that_erase_no_disks_are_caught() {
+    assert_caught_in_flows(Plant::SkipErase, "Cleaned");
+}
+
+#[test]
+fn late_requests_of_flows_that_nobody_repairs_are_caught() {
+    assert_caught_in_flows(Plant::SkipRepair, "NothingLeft");
+}

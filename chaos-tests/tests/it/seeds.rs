@@ -1,5 +1,6 @@
 //! Seeds that must be clean, drawn once and for all.
 
+use baton_chaos_tests::flows::Kind;
 use baton_chaos_tests::scenario::{Plan, Report, run};
 
 fn assert_clean(plan: Plan) -> Report {
@@ -36,4 +37,26 @@ fn one_conductor_alone_loses_nothing_either() {
         conductors: 1,
         ..Plan::of(3)
     });
+}
+
+#[test]
+fn flows_of_every_kind_complete_and_no_interruption_breaks_an_invariant() {
+    let plans = (1..=5).map(Plan::with_flows);
+    let reports: Vec<Report> = plans.map(assert_clean).collect();
+    for report in &reports {
+        let seed = report.plan.seed;
+        assert!(
+            !report.completed.is_empty(),
+            "seed {seed} completed no flow"
+        );
+    }
+    for name in Kind::ALL.map(Kind::name) {
+        let has_it = |report: &Report| report.completed.contains_key(name);
+        assert!(reports.iter().any(has_it), "no seed completed {name}");
+    }
+    for name in ["abort", "broken lock", "maintenance", "power"] {
+        let has_it = |report: &Report| report.user_requests.contains_key(name);
+        assert!(reports.iter().any(has_it), "no seed had this: {name}");
+    }
+    assert!(reports.iter().any(|report| report.late_requests > 0));
 }

@@ -11,16 +11,9 @@ use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use serde_json::json;
-use std::time::Duration;
 
 /// The step that erases the data of a tenant.
 pub const ERASE_STEP: &str = "deploy.erase_devices";
-
-/// How long each step takes.
-const STEP: Duration = Duration::from_secs(4);
-
-/// The time between two heartbeats.
-const HEARTBEAT: Duration = Duration::from_secs(20);
 
 /// Name, priority in cleaning, and whether it can be aborted.
 const STEPS: [(&str, u32, bool); 5] = [
@@ -59,7 +52,7 @@ impl Agent {
         step.into_iter().chain(heartbeat).min()
     }
 
-    fn run(&mut self, number: u32, step: &Json, now: Mono) -> Result<Answer, AgentFailure> {
+    fn run(&mut self, number: u32, step: &Json, end: Mono) -> Result<Answer, AgentFailure> {
         let number = usize::try_from(number).unwrap_or(usize::MAX);
         match self.ended.get(number) {
             Some(true) => Ok(Answer::Done),
@@ -68,7 +61,7 @@ impl Agent {
                 Err(AgentFailure::never("the agent was restarted"))
             }
             None => {
-                self.running.get_or_insert((name_of(step), now + STEP));
+                self.running.get_or_insert((name_of(step), end));
                 Ok(Answer::Running("the deploy agent to finish".into()))
             }
         }
@@ -97,7 +90,7 @@ impl Machine {
         node: &NodeRecord,
         call: &AgentCall,
     ) -> Result<Answer, AgentFailure> {
-        let now = self.now;
+        let step_ends = self.now + self.durations.step;
         match call {
             AgentCall::Connect(network) => self.connections.connect(node, *network),
             AgentCall::PrepareFirmware(_) => return Ok(Answer::FirmwareFile(Default::default())),
@@ -106,7 +99,7 @@ impl Machine {
                 return self.agent(node).map(|_| Answer::Steps(steps(*flow)));
             }
             AgentCall::RunStep { number, step, .. } => {
-                return self.agent(node)?.run(*number, step, now);
+                return self.agent(node)?.run(*number, step, step_ends);
             }
             AgentCall::ReadInventory => {
                 return self.agent(node).map(|_| inventory());
@@ -157,7 +150,7 @@ impl Machine {
         if !agent.is_serving || now < agent.next_heartbeat {
             return None;
         }
-        agent.next_heartbeat = now + HEARTBEAT;
+        agent.next_heartbeat = now + self.durations.heartbeat;
         Some(Heartbeat {
             token: agent.token.clone(),
             url: "https://192.0.2.200:9999".into(),

@@ -10,9 +10,6 @@ use baton_model::machine::{Controller, Drive, Job, Receipt, Task, TaskState, Vol
 use serde_json::{Map, json};
 use std::time::Duration;
 
-/// How long a job writes: longer than power sync needs to correct a machine.
-const WRITES: Duration = Duration::from_secs(40);
-
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     AtNextStart,
@@ -22,6 +19,8 @@ enum Stage {
 
 #[derive(Clone, Debug)]
 pub(super) struct Jobs {
+    /// How long a job writes.
+    writes: Duration,
     tasks: Vec<(Job, Stage)>,
     stages_raid: bool,
     controller: Controller,
@@ -32,7 +31,7 @@ pub(super) struct Jobs {
 }
 
 impl Jobs {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(writes: Duration) -> Self {
         let drive = |number: u32| Drive {
             id: format!("disk-{number}").into(),
             path: format!("/drives/{number}").into(),
@@ -49,6 +48,7 @@ impl Jobs {
             ..Volume::default()
         };
         Self {
+            writes,
             tasks: Vec::new(),
             stages_raid: false,
             controller: Controller {
@@ -78,7 +78,7 @@ impl Jobs {
         let stage = if at_restart {
             Stage::AtNextStart
         } else {
-            Stage::WritesUntil(now + WRITES)
+            Stage::WritesUntil(now + self.writes)
         };
         self.tasks.push((job.clone(), stage));
         (description, Receipt { task, at_restart })
@@ -119,7 +119,7 @@ impl Jobs {
         self.bios = self.next_bios;
         for (_, stage) in &mut self.tasks {
             if *stage == Stage::AtNextStart {
-                *stage = Stage::WritesUntil(now + WRITES);
+                *stage = Stage::WritesUntil(now + self.writes);
             }
         }
     }

@@ -21,8 +21,18 @@ use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// From power-on until the firmware loads a system.
-const SELF_TEST: Duration = Duration::from_secs(8);
+/// How long a machine takes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Durations {
+    /// From power-on until the firmware loads a system.
+    pub self_test: Duration,
+    /// Each step of the deploy agent.
+    pub step: Duration,
+    /// Between two heartbeats.
+    pub heartbeat: Duration,
+    /// How long a job writes. It should be longer than power sync needs to correct a machine.
+    pub job: Duration,
+}
 
 /// What has happened to a machine.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,6 +83,7 @@ pub enum System {
 /// See the module.
 #[derive(Clone, Debug)]
 pub struct Machine {
+    durations: Durations,
     now: Mono,
     is_on: bool,
     /// When the self-test ends, and the device that is booted then.
@@ -99,8 +110,9 @@ pub struct Machine {
 impl Machine {
     /// The machine that a node describes: with a running instance if it is deployed.
     #[must_use]
-    pub fn new(node: &NodeRecord, is_on: bool) -> Self {
+    pub fn new(node: &NodeRecord, is_on: bool, durations: Durations) -> Self {
         Self {
+            durations,
             now: Mono(0),
             is_on,
             self_test: None,
@@ -113,7 +125,7 @@ impl Machine {
             next_bios: None,
             sessions: BTreeSet::new(),
             last_session: 0,
-            jobs: Jobs::new(),
+            jobs: Jobs::new(durations.job),
             connections: Connections::of(node),
             failing_step: None,
             hanging_boots: 0,
@@ -211,7 +223,7 @@ impl Machine {
                 .boot_order
                 .map_or(BootDevice::Disk, |order| order.device);
             self.boot_order.take_if(|order| !order.persistent);
-            self.self_test = Some((self.now + SELF_TEST, device));
+            self.self_test = Some((self.now + self.durations.self_test, device));
             if let Some(next) = self.next_bios.take() {
                 self.bios = next;
             }

@@ -1,8 +1,8 @@
 //! The ways to interrupt a flow, and what the manual promises after each.
 
-use crate::operator::{power, verb};
 use crate::world::{LateCall, Point, World};
 use baton_flows::invariants::{Invariant, Violation};
+use baton_flows::requests::{power, verb};
 use baton_model::ids::RequestId;
 use baton_model::machine::{AgentCall, AgentFailure, BmcCommand, BmcError, Call};
 use baton_model::node::core::{Effect, Input, Knobs, ReadError};

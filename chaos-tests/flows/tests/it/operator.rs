@@ -1,16 +1,15 @@
 //! The user of the node: follows a script, and retries a request until it is accepted.
 
-use crate::scenarios::{instance_info, object};
 use crate::world::World;
+use baton_flows::nodes::instance_info;
+use baton_flows::requests::verb;
 use baton_model::env::Mono;
 use baton_model::ids::RequestId;
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
-use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::time::Duration;
 use uuid::Uuid;
@@ -25,23 +24,6 @@ pub(crate) struct Line {
     pub(crate) request: NodeRequest,
     /// Not before the deploy agent has called.
     pub(crate) awaits_agent: bool,
-}
-
-pub(crate) fn provision(verb: Verb, arguments: &Value) -> NodeRequest {
-    let arguments = object(arguments);
-    NodeRequest::Provision { verb, arguments }
-}
-
-pub(crate) fn verb(verb: Verb) -> NodeRequest {
-    provision(verb, &json!({}))
-}
-
-pub(crate) const fn power(request: PowerRequest, caller: Caller) -> NodeRequest {
-    NodeRequest::Power {
-        request,
-        timeout_s: None,
-        caller,
-    }
 }
 
 #[derive(Clone, Debug)]

@@ -1,10 +1,10 @@
 //! What users get when they interrupt a flow: the results that no invariant demands.
 
-use crate::operator::{power, verb};
 use crate::scenarios::{self, Scenario};
 use crate::steps;
 use crate::world::{NODE, World};
 use baton_flows::machine::{Edge, Event, System};
+use baton_flows::requests::{power, verb};
 use baton_model::command::{Command, DeleteNode, Refusal, Reply};
 use baton_model::ids::{RequestId, WallMs};
 use baton_model::machine::Flow;

@@ -1,21 +1,26 @@
 //! The flows: a node, its machine, what its user asks for, and the state in which that ends.
 
-use crate::operator::{Line, power, provision, verb};
+use crate::operator::Line;
 use crate::world::NODE;
-use baton_flows::machine::Machine;
-use baton_model::hardware::Provided;
-use baton_model::ids::WallMs;
-use baton_model::json::Json;
+use baton_flows::machine::{Durations, Machine};
+use baton_flows::nodes::{self, instance_info};
+use baton_flows::requests::{power, rescue, verb, with_steps};
 use baton_model::level::LEVEL;
-use baton_model::node::core::{Knobs, WaitLimits};
+use baton_model::node::core::Knobs;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use baton_model::port::node::NodeRequest;
-use serde_json::{Value, json};
 use std::time::Duration;
-use uuid::Uuid;
+
+/// A job is longer than power sync needs to correct a machine.
+const DURATIONS: Durations = Durations {
+    self_test: Duration::from_secs(8),
+    step: Duration::from_secs(4),
+    heartbeat: Duration::from_secs(20),
+    job: Duration::from_secs(40),
+};
 
 #[derive(Clone)]
 pub(crate) struct Scenario {
@@ -32,92 +37,17 @@ pub(crate) struct Scenario {
     pub(crate) only_step: Option<String>,
 }
 
-pub(crate) fn object(value: &Value) -> Json {
-    Json::from_map(value.as_object().expect("an object"))
-}
-
-/// What the instance of this node consists of.
-pub(crate) fn instance_info(node: &NodeRecord) -> Json {
-    object(&match &*node.interfaces.deploy {
-        "ramdisk" => json!({"boot_iso": "http://192.0.2.9/live.iso"}),
-        _ if node.interfaces.has_volumes() => json!({}),
-        _ => json!({"image_source": "file:///image.raw"}),
-    })
-}
-
-/// A step of a list, from a name such as `deploy.burnin_cpu`.
-pub(crate) fn step(name: &str, args: &Value, priority: u32) -> Value {
-    let (interface, step) = name.split_once('.').expect("interface.step");
-    json!({"interface": interface, "step": step, "args": args, "priority": priority})
-}
-
-/// The request that runs steps without arguments. In a deployment they come before the image.
-pub(crate) fn with_steps(verb: Verb, names: &[&str]) -> NodeRequest {
-    let steps = names.iter().map(|name| step(name, &json!({}), 90));
-    run_steps(verb, steps.collect())
-}
-
-pub(crate) fn run_steps(verb: Verb, steps: Vec<Value>) -> NodeRequest {
-    provision(verb, &json!({format!("{verb}_steps"): steps}))
-}
-
 impl Scenario {
     /// A Redfish machine with virtual media, connected by Neutron.
     pub(crate) fn new(name: &str, state: State, goal: State) -> Self {
-        let mut node = NodeRecord::new(NODE, "redfish".into(), WallMs(0));
-        let interfaces = &mut node.interfaces;
-        for slot in [
-            &mut interfaces.power,
-            &mut interfaces.management,
-            &mut interfaces.bios,
-            &mut interfaces.firmware,
-            &mut interfaces.raid,
-        ] {
-            *slot = "redfish".into();
-        }
-        interfaces.boot = "redfish-virtual-media".into();
-        interfaces.deploy = "direct".into();
-        interfaces.network = "neutron".into();
-        (interfaces.inspect, interfaces.rescue) = ("agent".into(), "agent".into());
-        node.driver_info = object(&json!({
-            "redfish_address": "https://192.0.2.1", "redfish_username": "a", "redfish_password": "b",
-            "ipmi_address": "192.0.2.1",
-        }));
-        node.provision_state = state;
-        let has_instance = state != State::Manageable && state != State::Enroll;
-        node.instance_uuid = has_instance.then_some(Uuid::from_u128(1));
-        node.instance_info = instance_info(&node);
-        node.power_state = Some(if state.is_deployed() {
-            PowerState::On
-        } else {
-            PowerState::Off
-        });
-        let wait = Some(Duration::from_secs(80));
         let knobs = Knobs {
             sync_interval: Some(Duration::from_secs(15)),
-            health: false,
-            files_url: Some("http://192.0.2.9".into()),
-            provided: Provided {
-                kernel: true,
-                ramdisk: true,
-                networks: true,
-                volumes: true,
-                rewires_running: true,
-                ..Provided::default()
-            },
-            waits: WaitLimits {
-                deploy: wait,
-                clean: wait,
-                inspect: wait,
-                rescue: wait,
-                service: wait,
-            },
             ..Knobs::default()
         };
         Self {
             name: name.to_owned(),
-            node,
-            knobs,
+            node: nodes::redfish(NODE, "192.0.2.1", state),
+            knobs: nodes::knobs(knobs, Duration::from_secs(80)),
             level: LEVEL,
             script: Vec::new(),
             goal,
@@ -162,12 +92,7 @@ impl Scenario {
 
     /// The same with an IPMI machine that boots from the network.
     pub(crate) fn over_ipmi(&self) -> Self {
-        let mut scenario = self.clone().node(|node| {
-            node.driver = "ipmi".into();
-            node.interfaces.power = "ipmitool".into();
-            node.interfaces.management = "ipmitool".into();
-            node.interfaces.boot = "ipxe".into();
-        });
+        let mut scenario = self.clone().node(nodes::use_ipmi);
         scenario.name += ", IPMI";
         scenario
     }
@@ -181,8 +106,7 @@ impl Scenario {
 
     pub(crate) fn with_power_off_disabled(&self) -> Self {
         let mut scenario = self.clone();
-        scenario.node.disable_power_off = true;
-        scenario.node.power_state = Some(PowerState::On);
+        nodes::disable_power_off(&mut scenario.node);
         scenario.name += ", disable_power_off";
         scenario
     }
@@ -194,7 +118,7 @@ impl Scenario {
 
     pub(crate) fn machine(&self) -> Machine {
         let is_on = self.node.power_state == Some(PowerState::On);
-        let mut machine = Machine::new(&self.node, is_on);
+        let mut machine = Machine::new(&self.node, is_on, DURATIONS);
         (self.prepare)(&mut machine);
         machine
     }
@@ -226,10 +150,6 @@ pub(crate) fn undeploy() -> Scenario {
         verb(Verb::Delete),
         State::Available,
     )
-}
-
-fn rescue() -> NodeRequest {
-    provision(Verb::Rescue, &json!({"hashed_rescue_password": "$6$a"}))
 }
 
 pub(crate) fn service(name: &str, steps: &[&str], goal: State) -> Scenario {

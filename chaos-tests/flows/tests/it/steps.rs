@@ -1,9 +1,9 @@
 //! A scenario for each step of the catalog, in each flow that allows it. A step without a row in
 //! [`arguments`] fails the tests.
 
-use crate::operator::verb;
-use crate::scenarios::{Scenario, flow, object, run_steps, step};
+use crate::scenarios::{Scenario, flow};
 use baton_flows::machine::Machine;
+use baton_flows::requests::{self, object, run_steps, step, verb, volumes};
 use baton_model::machine::Flow;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
@@ -19,10 +19,6 @@ const RESERVED: [&str; 5] = [
     "deploy.wait",
 ];
 
-fn volumes() -> Value {
-    json!({"logical_disks": [{"raid_level": "1", "size_gb": "MAX", "is_root_volume": true}]})
-}
-
 /// The arguments of a step; `None` for the steps that every deployment has.
 fn arguments(name: &str, implementation: &str) -> Option<Value> {
     Some(match (name, implementation) {
@@ -35,19 +31,12 @@ fn arguments(name: &str, implementation: &str) -> Option<Value> {
             "direct" | "ramdisk",
         ) => return None,
         ("deploy.wait", _) => json!({"seconds": 5}),
-        ("bios.apply_configuration", _) => {
-            json!({"settings": [{"name": "Hyperthreading", "value": "On"}]})
-        }
-        ("firmware.update", _) => json!({"settings": [
-            {"component": "bmc", "url": "http://192.0.2.9/bmc.bin"},
-            {"component": "bios", "url": "http://192.0.2.9/bios.bin"},
-        ]}),
+        ("bios.apply_configuration", _) => requests::bios_arguments(),
+        ("firmware.update", _) => requests::firmware_arguments(),
         ("management.update_firmware", _) => json!({"firmware_images": [
             {"url": "http://192.0.2.9/bios.bin", "checksum": "0".repeat(64), "wait": 5},
         ]}),
-        ("raid.apply_configuration", _) => {
-            json!({"raid_config": volumes(), "delete_existing": true})
-        }
+        ("raid.apply_configuration", _) => requests::raid_arguments(),
         ("management.configure_intel_speedselect", _) => {
             json!({"intel_speedselect_config": "0x01"})
         }

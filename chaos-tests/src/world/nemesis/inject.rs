@@ -1,6 +1,7 @@
 //! The kinds of trouble, how often each is drawn, and how it is made and ended.
 
 use super::{Temper, Undo};
+use crate::flows::Breakpoint;
 use crate::rng::Rng;
 use crate::world::World;
 use crate::world::net::Host;
@@ -19,6 +20,9 @@ const SILENT_MS: (u64, u64) = (500, 8000);
 
 /// How long a conductor is drained: through restarts of it.
 const DRAIN_MS: (u64, u64) = (300, 9000);
+
+/// How long a conductor is paused at a breakpoint: from a takeover to beyond the first repair.
+const BREAKPOINT_MS: (u64, u64) = (1500, 14_000);
 
 /// One trouble.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -116,7 +120,14 @@ pub enum Injection {
         /// Which.
         host: Host,
     },
-    /// A conductor reaches no BMC.
+    /// The next conductor that reaches a point of a flow is paused there.
+    PauseAt {
+        /// Where.
+        point: Breakpoint,
+        /// For how long.
+        for_ms: u64,
+    },
+    /// A conductor reaches no BMC, and no deploy agent.
     NoBmcs {
         /// Which.
         host: Host,
@@ -142,6 +153,19 @@ impl Injection {
         };
         let addresses = world.farm().addresses();
         let machine = |chance: &mut Rng| chance.pick(&addresses).cloned().unwrap_or_default();
+        let mut bmcs = world.fleet().each(|machine| Box::from(machine.address()));
+        if !bmcs.is_empty() {
+            let point = match (chance.below(100), temper) {
+                (0..2, _) => Some(Breakpoint::AfterJob),
+                (2..10, _) | (10..30, Temper::Isolating) => Some(Breakpoint::BeforeConnect),
+                _ => None,
+            };
+            if let Some(point) = point {
+                let for_ms = span(chance, BREAKPOINT_MS);
+                return Self::PauseAt { point, for_ms };
+            }
+        }
+        bmcs.extend(addresses.iter().cloned());
         let kind = match temper {
             Temper::Mixed => chance.below(151),
             // Pauses and cuts, and machines to work on.
@@ -181,7 +205,7 @@ impl Injection {
                 address: machine(chance),
             },
             84..94 => Self::Silence {
-                address: machine(chance),
+                address: chance.pick(&bmcs).cloned().unwrap_or_default(),
                 for_ms: span(chance, SILENT_MS),
             },
             94..100 => Self::NoBmcs {
@@ -265,6 +289,7 @@ impl Injection {
             }
             Self::Silence { address, for_ms } => {
                 world.farm().set_silent(address, true);
+                world.fleet().set_silent(address, true);
                 Ok(vec![(*for_ms, Undo::Speak(address.clone()))])
             }
             Self::Drain { host, for_ms } => {
@@ -312,6 +337,10 @@ impl Injection {
             Self::ComputeSlow { for_ms } => {
                 world.nova().set_slow(true);
                 Ok(vec![(*for_ms, Undo::ComputeFast)])
+            }
+            Self::PauseAt { point, for_ms } => {
+                world.fleet().set_breakpoint(*point, *for_ms);
+                Ok(Vec::new())
             }
             Self::NoBmcs { host, for_ms } => {
                 world.farm().set_cut(*host, true);

@@ -101,6 +101,9 @@ impl Nemesis {
         while let Some(undo) = world.nemesis.undo.take_due() {
             Self::undo(world, &undo);
         }
+        if let Some((host, for_ms)) = world.fleet().take_pause() {
+            Self::make(world, &Injection::Pause { host, for_ms });
+        }
         if let Some(temper) = world.nemesis.awake
             && now >= world.nemesis.next_at
         {
@@ -139,6 +142,7 @@ impl Nemesis {
     /// Falls asleep and undoes everything.
     pub fn heal(world: &mut World) {
         world.nemesis.awake = None;
+        world.fleet().clear_breakpoints();
         world.nemesis.trace.note("NEMESIS sleeps; all is undone");
         for undo in world.nemesis.undo.take_all() {
             Self::undo(world, &undo);
@@ -170,6 +174,7 @@ impl Nemesis {
             Undo::Speak(address) => {
                 note(format!("BMC {address} answers"));
                 world.farm().set_silent(address, false);
+                world.fleet().set_silent(address, false);
             }
             Undo::Undrain(host) => {
                 note(format!("conductor {host} is to serve again"));

@@ -1,6 +1,7 @@
 //! The kinds of trouble in words, for the trace and for counting.
 
 use super::Injection;
+use crate::flows::Breakpoint;
 use std::fmt;
 
 impl fmt::Display for Injection {
@@ -46,6 +47,12 @@ impl fmt::Display for Injection {
             Self::ComputeSlow { for_ms } => write!(f, "compute slow for {for_ms} ms"),
             Self::HandOver { to } => write!(f, "the leadership is moved to conductor {to}"),
             Self::Remove { host } => write!(f, "conductor {host} is removed by force"),
+            Self::PauseAt { point, for_ms } => {
+                write!(
+                    f,
+                    "the next conductor at {point:?} is paused for {for_ms} ms"
+                )
+            }
             Self::NoBmcs { host, for_ms } => {
                 write!(f, "conductor {host} reaches no BMC for {for_ms} ms")
             }
@@ -65,6 +72,10 @@ impl Injection {
             Self::Slow { .. } => "slow",
             Self::Press { .. } => "button",
             Self::Silence { .. } => "silent BMC",
+            Self::PauseAt { point, .. } => match point {
+                Breakpoint::BeforeConnect => "late connect",
+                Breakpoint::AfterJob => "lost job",
+            },
             Self::NoBmcs { .. } => "no BMCs",
             Self::HandOver { .. } => "handover",
             Self::Remove { .. } => "removal",

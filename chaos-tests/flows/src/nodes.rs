@@ -1,0 +1,96 @@
+//! Nodes whose machine is a [`Machine`](crate::machine::Machine), and the options that their flows need.
+
+use crate::requests::object;
+use baton_model::hardware::Provided;
+use baton_model::ids::{NodeId, WallMs};
+use baton_model::json::Json;
+use baton_model::node::core::{Knobs, WaitLimits};
+use baton_model::node::power::PowerState;
+use baton_model::node::provision::ProvisionState as State;
+use baton_model::node::record::NodeRecord;
+use serde_json::json;
+use std::time::Duration;
+
+/// A Redfish machine with virtual media, connected by Neutron. It is on if it is deployed.
+#[must_use]
+pub fn redfish(id: NodeId, address: &str, state: State) -> NodeRecord {
+    let mut node = NodeRecord::new(id, "redfish".into(), WallMs(0));
+    let interfaces = &mut node.interfaces;
+    for slot in [
+        &mut interfaces.power,
+        &mut interfaces.management,
+        &mut interfaces.bios,
+        &mut interfaces.firmware,
+        &mut interfaces.raid,
+    ] {
+        *slot = "redfish".into();
+    }
+    interfaces.boot = "redfish-virtual-media".into();
+    interfaces.deploy = "direct".into();
+    interfaces.network = "neutron".into();
+    (interfaces.inspect, interfaces.rescue) = ("agent".into(), "agent".into());
+    node.driver_info = object(&json!({
+        "redfish_address": format!("https://{address}"), "redfish_username": "a", "redfish_password": "b",
+        "ipmi_address": address,
+    }));
+    node.provision_state = state;
+    let has_instance = state != State::Manageable && state != State::Enroll;
+    node.instance_uuid = has_instance.then_some(id.0);
+    node.instance_info = instance_info(&node);
+    node.power_state = Some(if state.is_deployed() {
+        PowerState::On
+    } else {
+        PowerState::Off
+    });
+    node
+}
+
+/// Makes it an IPMI machine that boots from the network.
+pub fn use_ipmi(node: &mut NodeRecord) {
+    node.driver = "ipmi".into();
+    node.interfaces.power = "ipmitool".into();
+    node.interfaces.management = "ipmitool".into();
+    node.interfaces.boot = "ipxe".into();
+}
+
+/// Makes it a machine that is on and must stay on.
+pub const fn disable_power_off(node: &mut NodeRecord) {
+    node.disable_power_off = true;
+    node.power_state = Some(PowerState::On);
+}
+
+/// What the instance of this node consists of.
+#[must_use]
+pub fn instance_info(node: &NodeRecord) -> Json {
+    object(&match &*node.interfaces.deploy {
+        "ramdisk" => json!({"boot_iso": "http://192.0.2.9/live.iso"}),
+        _ if node.interfaces.has_volumes() => json!({}),
+        _ => json!({"image_source": "file:///image.raw"}),
+    })
+}
+
+/// The options of `base`, with all services that flows use. `wait` limits every waiting state.
+#[must_use]
+pub fn knobs(base: Knobs, wait: Duration) -> Knobs {
+    let wait = Some(wait);
+    Knobs {
+        health: false,
+        files_url: Some("http://192.0.2.9".into()),
+        provided: Provided {
+            kernel: true,
+            ramdisk: true,
+            networks: true,
+            volumes: true,
+            rewires_running: true,
+            ..Provided::default()
+        },
+        waits: WaitLimits {
+            deploy: wait,
+            clean: wait,
+            inspect: wait,
+            rescue: wait,
+            service: wait,
+        },
+        ..base
+    }
+}

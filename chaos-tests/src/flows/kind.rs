@@ -1,0 +1,140 @@
+//! The flows that users ask for: from which state, with which request, and where they end.
+
+use baton_flows::requests::{self, run_steps, step, verb, with_steps};
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
+
+/// A flow.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kind {
+    /// The deployment of a new instance.
+    Deploy,
+    /// The deployment of the same instance again.
+    Rebuild,
+    /// The end of an instance, with automated cleaning.
+    Undeploy,
+    /// Automated cleaning of a manageable node.
+    Provide,
+    /// Manual cleaning by the agent.
+    Clean,
+    /// A step of the agent in a deployed machine.
+    Service,
+    /// Inspection by the agent.
+    Inspect,
+    /// The boot of the rescue ramdisk.
+    Rescue,
+    /// The way back to the instance.
+    Unrescue,
+    /// The adoption of a machine as it is.
+    Adopt,
+    /// New firmware for BMC and BIOS, in a cleaning or a service.
+    Firmware,
+    /// A new RAID volume, in a cleaning or a service.
+    Raid,
+    /// A BIOS setting, in a cleaning or a service.
+    Bios,
+}
+
+impl Kind {
+    /// Every flow.
+    pub const ALL: [Self; 13] = [
+        Self::Deploy,
+        Self::Rebuild,
+        Self::Undeploy,
+        Self::Provide,
+        Self::Clean,
+        Self::Service,
+        Self::Inspect,
+        Self::Rescue,
+        Self::Unrescue,
+        Self::Adopt,
+        Self::Firmware,
+        Self::Raid,
+        Self::Bios,
+    ];
+
+    /// Its name in reports.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Deploy => "deploy",
+            Self::Rebuild => "rebuild",
+            Self::Undeploy => "undeploy",
+            Self::Provide => "provide",
+            Self::Clean => "clean",
+            Self::Service => "service",
+            Self::Inspect => "inspect",
+            Self::Rescue => "rescue",
+            Self::Unrescue => "unrescue",
+            Self::Adopt => "adopt",
+            Self::Firmware => "firmware",
+            Self::Raid => "RAID",
+            Self::Bios => "BIOS",
+        }
+    }
+
+    /// Whether a user can ask for it now.
+    pub(super) fn is_possible(self, node: &NodeRecord) -> bool {
+        let state = node.provision_state;
+        let is_allowed = state.after(self.verb(state)).is_some();
+        match self {
+            Self::Bios => is_allowed && &*node.driver == "redfish",
+            Self::Firmware | Self::Raid => Self::Bios.is_possible(node) && !node.disable_power_off,
+            // The fake machine has no ports or volumes that somebody else has attached for an instance.
+            Self::Adopt => {
+                is_allowed && node.instance_uuid.is_none() && !node.interfaces.has_volumes()
+            }
+            _ => is_allowed,
+        }
+    }
+
+    const fn verb(self, state: State) -> Verb {
+        match self {
+            Self::Deploy => Verb::Deploy,
+            Self::Rebuild => Verb::Rebuild,
+            Self::Undeploy => Verb::Delete,
+            Self::Provide => Verb::Provide,
+            Self::Inspect => Verb::Inspect,
+            Self::Rescue => Verb::Rescue,
+            Self::Unrescue => Verb::Unrescue,
+            Self::Adopt => Verb::Adopt,
+            Self::Firmware | Self::Raid | Self::Bios if state.is_deployed() => Verb::Service,
+            Self::Clean | Self::Firmware | Self::Raid | Self::Bios => Verb::Clean,
+            Self::Service => Verb::Service,
+        }
+    }
+
+    /// The request that begins it in this state.
+    pub(super) fn request(self, state: State) -> NodeRequest {
+        let action = self.verb(state);
+        let one = |name, arguments| run_steps(action, vec![step(name, &arguments, 90)]);
+        match self {
+            Self::Rescue => requests::rescue(),
+            Self::Clean | Self::Service => with_steps(action, &["deploy.burnin_cpu"]),
+            Self::Firmware => one("firmware.update", requests::firmware_arguments()),
+            Self::Raid if action == Verb::Clean => with_steps(
+                action,
+                &["raid.delete_configuration", "raid.create_configuration"],
+            ),
+            Self::Raid => one("raid.apply_configuration", requests::raid_arguments()),
+            Self::Bios => one("bios.apply_configuration", requests::bios_arguments()),
+            _ => verb(action),
+        }
+    }
+
+    /// Whether this state is its target.
+    pub(super) fn ends_in(self, state: State) -> bool {
+        match self {
+            Self::Deploy | Self::Rebuild | Self::Service | Self::Unrescue | Self::Adopt => {
+                state == State::Active
+            }
+            Self::Undeploy | Self::Provide => state == State::Available,
+            Self::Clean | Self::Inspect => state == State::Manageable,
+            Self::Rescue => state == State::Rescue,
+            Self::Firmware | Self::Raid | Self::Bios => {
+                matches!(state, State::Manageable | State::Active)
+            }
+        }
+    }
+}

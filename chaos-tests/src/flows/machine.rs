@@ -1,0 +1,296 @@
+//! One machine that runs flows, with the committed record of its node and the checker of both.
+
+use super::{Kind, Reply, Request, Response};
+use crate::farm::{Asker, address};
+use crate::oracle::Oracle;
+use crate::rng::Rng;
+use crate::trace::{Trace, short};
+use crate::world::net::Host;
+use baton_flows::invariants::{Checker, Invariant, Violation};
+use baton_flows::machine::{Durations, Event, Machine};
+use baton_flows::{nodes, requests};
+use baton_model::env::Mono;
+use baton_model::hardware::bmc_target;
+use baton_model::ids::{NodeId, RequestId};
+use baton_model::machine::{AgentCall, Answer, Call};
+use baton_model::node::intent::IntentKind;
+use baton_model::node::power::PowerState;
+use baton_model::node::provision::ProvisionState as State;
+use baton_model::node::ramdisk::Heartbeat;
+use baton_model::node::record::NodeRecord;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Short, so that a minute has several flows. A job still outlasts two rounds of power sync.
+const DURATIONS: Durations = Durations {
+    self_test: Duration::from_millis(1500),
+    step: Duration::from_secs(1),
+    heartbeat: Duration::from_secs(2),
+    job: Duration::from_secs(7),
+};
+
+/// The only reasons for which a flow may end early: an act of its user, or a lost response to a call
+/// that must not be repeated. The manual promises that a flow survives all other failures.
+const REASONS: [&str; 4] = [
+    "An administrator broke the lock",
+    "aborted",
+    "A power request has stopped the deploy agent",
+    "did not respond to `power reset`",
+];
+
+/// How a flow has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Outcome {
+    /// The flow.
+    pub kind: Kind,
+    /// It has reached its target without an error.
+    pub is_complete: bool,
+}
+
+/// See the module.
+pub struct FlowMachine {
+    /// The flows that have ended, the oldest first.
+    pub outcomes: Vec<Outcome>,
+    /// The invariants that did not hold, each with its time.
+    pub violations: Vec<(u64, Violation)>,
+    pub(super) is_silent: bool,
+    /// The heartbeat that its agent is sending.
+    pub(super) heartbeat: Option<Heartbeat>,
+    /// The requests for flows that have not begun.
+    pub(super) requested: BTreeMap<RequestId, Kind>,
+    /// When the record has last changed, or a job has last been writing.
+    pub(super) changed_at: u64,
+    running: Option<Kind>,
+    /// Its user has switched the machine in the running flow, which may then time out.
+    was_switched: bool,
+    node: Arc<NodeRecord>,
+    /// How many committed versions of the record were checked.
+    versions: usize,
+    address: Box<str>,
+    machine: Machine,
+    checker: Checker,
+    /// The open session of each process, by host and start.
+    sessions: BTreeMap<(Host, u64), Option<u32>>,
+    /// How much of the journal is in the trace.
+    traced: usize,
+    trace: Trace,
+}
+
+/// Redfish and IPMI take turns. Of each six, two have `disable_power_off` and one boots from a volume.
+fn node(number: u64, chance: &mut Rng) -> NodeRecord {
+    let id = NodeId(Uuid::from_u64_pair(chance.bits(), chance.bits()));
+    let state = chance.pick(&[State::Manageable, State::Available, State::Active]);
+    let state = state.copied().unwrap_or(State::Manageable);
+    let mut node = nodes::redfish(id, &format!("198.51.100.{}", number + 1), state);
+    if number % 2 == 1 {
+        nodes::use_ipmi(&mut node);
+    }
+    match number % 6 {
+        2 | 5 => nodes::disable_power_off(&mut node),
+        3 => node.interfaces.storage = "cinder".into(),
+        _ => {}
+    }
+    node.target_raid_config = requests::object(&requests::volumes());
+    node.instance_info = nodes::instance_info(&node);
+    node
+}
+
+fn respond<E: Send + 'static>(reply: Reply<E>, result: Result<Answer, E>) -> Response {
+    // The caller may have given up, or be gone.
+    Box::new(move || drop(reply.send(result)))
+}
+
+impl FlowMachine {
+    pub(super) fn new(number: u64, chance: &mut Rng, trace: &Trace) -> Self {
+        let node = node(number, chance);
+        trace.note(format_args!(
+            "machine {} runs flows: {}, storage '{}', disable_power_off {}",
+            short(node.id),
+            node.driver,
+            node.interfaces.storage,
+            node.disable_power_off
+        ));
+        let is_on = node.power_state == Some(PowerState::On);
+        let target = bmc_target(&node);
+        Self {
+            outcomes: Vec::new(),
+            violations: Vec::new(),
+            is_silent: false,
+            heartbeat: None,
+            requested: BTreeMap::new(),
+            changed_at: 0,
+            running: None,
+            was_switched: false,
+            versions: 0,
+            address: target.as_ref().map_or("", address).into(),
+            machine: Machine::new(&node, is_on, DURATIONS),
+            checker: Checker::new(&node, true),
+            node: Arc::new(node),
+            sessions: BTreeMap::new(),
+            traced: 0,
+            trace: trace.clone(),
+        }
+    }
+
+    /// The newest committed record; before the enrolment, the one to enroll.
+    #[must_use]
+    pub const fn node(&self) -> &Arc<NodeRecord> {
+        &self.node
+    }
+
+    /// Whether its node is in the log.
+    #[must_use]
+    pub const fn is_enrolled(&self) -> bool {
+        self.versions > 0
+    }
+
+    /// The address of its BMC.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// How many requests of former conductors have reached its networks and volumes.
+    #[must_use]
+    pub fn late_requests(&self) -> usize {
+        let events = self.machine.journal().iter();
+        events.filter(|(_, one)| *one == Event::LateRequest).count()
+    }
+
+    /// Checks that it is at rest now.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn at_rest(&self) -> Result<(), Violation> {
+        self.checker.clone().at_rest(&self.node, &self.machine)
+    }
+
+    /// Whether it is at rest. If so, a late request excuses no later mistake.
+    pub(super) fn settle(&mut self) -> bool {
+        self.at_rest().is_ok() && self.checker.at_rest(&self.node, &self.machine).is_ok()
+    }
+
+    pub(super) fn is_writing(&self) -> bool {
+        self.machine.is_writing()
+    }
+
+    /// Checks the records that were committed since the last tick, and lets time pass.
+    pub(super) fn advance(&mut self, now: u64, oracle: &Oracle) {
+        while let Some(record) = oracle.version(self.node.id, self.versions) {
+            (self.node, self.versions, self.changed_at) = (record, self.versions + 1, now);
+            self.observe();
+            self.follow_flow();
+        }
+        if self.machine.is_writing() {
+            self.changed_at = now;
+        }
+        self.heartbeat = self.machine.advance(Mono(now), &self.node);
+        if self.traced < self.machine.journal().len() {
+            self.observe();
+        }
+    }
+
+    /// Carries out a call. A silent BMC has no response.
+    pub(super) fn call(&mut self, from: Asker, request: Request) -> Option<Response> {
+        let response = match request {
+            Request::Bmc(..) if self.is_silent => return None,
+            Request::Bmc(call, reply) => {
+                let session = self.sessions.entry((from.host, from.boot)).or_default();
+                let result = self.machine.call_bmc(session, &call);
+                if let Call::Send { command, .. } = &call {
+                    let error = result.as_ref().err().map(|error| format!(": {error}"));
+                    let (host, error) = (from.host, error.unwrap_or_default());
+                    self.note(format_args!(
+                        "gets `{command}` from conductor {host}{error}"
+                    ));
+                }
+                respond(reply, result)
+            }
+            Request::Agent(known, call, reply) => {
+                let result = match call {
+                    AgentCall::Connect(network) if known.epoch < self.node.epoch => {
+                        self.machine.connect_late(&known, network);
+                        Ok(Answer::Done)
+                    }
+                    _ => self.machine.call_agent(&known, &call),
+                };
+                if let AgentCall::Connect(network) = call {
+                    let (host, now) = (from.host, self.machine.connections());
+                    self.note(format_args!(
+                        "is connected to {network:?} by conductor {host}: {now:?}"
+                    ));
+                }
+                respond(reply, result)
+            }
+        };
+        self.observe();
+        Some(response)
+    }
+
+    fn note(&self, what: impl std::fmt::Display) {
+        let name = short(self.node.id);
+        self.trace.note(format_args!("machine {name} {what}"));
+    }
+
+    fn observe(&mut self) {
+        for (_, event) in self.machine.journal().iter().skip(self.traced) {
+            self.note(format_args!("records {event:?}"));
+        }
+        self.traced = self.machine.journal().len();
+        let result = self.checker.observe(&self.node, &self.machine);
+        self.report(result);
+    }
+
+    fn report(&mut self, result: Result<(), Violation>) {
+        // A wrong state is seen again by each check until it ends.
+        if let Err(violation) = result
+            && self.violations.iter().all(|(_, known)| *known != violation)
+        {
+            self.note(format_args!("VIOLATES {violation}"));
+            self.violations.push((self.trace.now(), violation));
+        }
+    }
+
+    /// Notes the start and the end of a flow.
+    fn follow_flow(&mut self) {
+        let node = self.node.clone();
+        let (state, error) = (node.provision_state, node.last_error.as_deref());
+        if let Some(kind) = node
+            .requests
+            .last()
+            .and_then(|id| self.requested.remove(id))
+        {
+            self.end_flow(Some("another flow has begun"));
+            (self.running, self.was_switched) = (Some(kind), false);
+        }
+        let held_for = node.intent.as_ref().map(|intent| &intent.kind);
+        self.was_switched |= matches!(held_for, Some(IntentKind::Power { .. }));
+        let Some(kind) = self
+            .running
+            .filter(|_| !state.is_working() && !state.is_waiting())
+        else {
+            return;
+        };
+        let error = error.or((!kind.ends_in(state)).then_some("no last_error"));
+        self.end_flow(error);
+        if let Some(error) = error {
+            let has_reason = REASONS.iter().any(|reason| error.contains(reason));
+            let text = format!("{} has ended in '{state}': {error}", kind.name());
+            self.report(Invariant::AtRest.ensure(has_reason || self.was_switched, text));
+        }
+    }
+
+    fn end_flow(&mut self, error: Option<&str>) {
+        let Some(kind) = self.running.take() else {
+            return;
+        };
+        match error {
+            None => self.note(format_args!("completes {}", kind.name())),
+            Some(error) => self.note(format_args!("ends {} early: {error}", kind.name())),
+        }
+        let is_complete = error.is_none();
+        self.outcomes.push(Outcome { kind, is_complete });
+    }
+}

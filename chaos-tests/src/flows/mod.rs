@@ -1,0 +1,164 @@
+//! Provisioning flows in the simulation: the fake machines of `baton-flows`, the calls that reach
+//! them, and their users.
+
+mod kind;
+mod machine;
+mod perform;
+mod port;
+mod user;
+
+pub use kind::Kind;
+pub use machine::{FlowMachine, Outcome};
+pub use port::FleetPort;
+pub use user::Users;
+
+use crate::farm::{Asker, Farm, packet_delay};
+use crate::oracle::Oracle;
+use crate::rng::Rng;
+use crate::timeline::Timeline;
+use crate::trace::Trace;
+use crate::world::net::Host;
+use baton_model::ids::NodeId;
+use baton_model::machine::{AgentCall, AgentFailure, Answer, BmcError, Call};
+use baton_model::node::record::NodeRecord;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::oneshot;
+
+/// Where the response to a call goes.
+type Reply<E> = oneshot::Sender<Result<Answer, E>>;
+
+/// A call for a machine.
+enum Request {
+    Bmc(Call, Reply<BmcError>),
+    /// With the record as its sender knows it.
+    Agent(Arc<NodeRecord>, AgentCall, Reply<AgentFailure>),
+}
+
+enum Packet {
+    Request(NodeId, Request),
+    Response(Response),
+}
+
+/// Hands a response to its caller.
+type Response = Box<dyn FnOnce() + Send>;
+
+/// A moment at which a conductor can be paused. A pause at a random time rarely hits it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Breakpoint {
+    /// After the last check of its lease, and before it sends a request to Neutron or Cinder.
+    BeforeConnect,
+    /// After it has sent a firmware or RAID job, and before it has stored the response.
+    AfterJob,
+}
+
+struct Inner {
+    due: Timeline<(Asker, Packet)>,
+    chance: Rng,
+    machines: Vec<FlowMachine>,
+    /// The next conductor at each of these is paused for so many milliseconds.
+    breakpoints: BTreeMap<Breakpoint, u64>,
+    /// The pauses that have to begin.
+    pauses: Vec<(Host, u64)>,
+}
+
+/// The machines that run flows. Clones are the same fleet.
+#[derive(Clone)]
+pub struct Fleet(Arc<Mutex<Inner>>);
+
+impl Fleet {
+    /// A fleet of `count` machines, none of which is enrolled yet.
+    #[must_use]
+    pub fn new(mut chance: Rng, trace: &Trace, count: u64) -> Self {
+        let machines = (0..count).map(|number| FlowMachine::new(number, &mut chance, trace));
+        Self(Arc::new(Mutex::new(Inner {
+            due: Timeline::default(),
+            machines: machines.collect(),
+            chance,
+            breakpoints: BTreeMap::new(),
+            pauses: Vec::new(),
+        })))
+    }
+
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Something of each machine.
+    pub fn each<R>(&self, read: impl FnMut(&FlowMachine) -> R) -> Vec<R> {
+        self.inner().machines.iter().map(read).collect()
+    }
+
+    /// Everything that is due by `now` happens. Machines change only here, after their checkers have
+    /// seen all committed records, so the checkers see both in their true order.
+    pub fn deliver(&self, now: u64, oracle: &Oracle, farm: &Farm) {
+        let inner = &mut *self.inner();
+        inner.due.advance(now);
+        for machine in &mut inner.machines {
+            machine.advance(now, oracle);
+        }
+        while let Some((conductor, packet)) = inner.due.take_due() {
+            match packet {
+                _ if farm.is_cut(conductor.host) => {}
+                Packet::Request(node, request) => {
+                    let machine = inner.machines.iter_mut().find(|one| one.node().id == node);
+                    if let Some(response) = machine.and_then(|one| one.call(conductor, request)) {
+                        inner.send(conductor, Packet::Response(response));
+                    }
+                }
+                Packet::Response(respond) => respond(),
+            }
+        }
+    }
+
+    /// A BMC stops responding, or responds again.
+    pub fn set_silent(&self, address: &str, silent: bool) {
+        let machines = &mut self.inner().machines;
+        if let Some(machine) = machines.iter_mut().find(|one| one.address() == address) {
+            machine.is_silent = silent;
+        }
+    }
+
+    /// The next conductor that reaches this point is to be paused.
+    pub fn set_breakpoint(&self, at: Breakpoint, for_ms: u64) {
+        self.inner().breakpoints.insert(at, for_ms);
+    }
+
+    /// No conductor is to be paused any more.
+    pub fn clear_breakpoints(&self) {
+        let mut inner = self.inner();
+        inner.breakpoints.clear();
+        inner.pauses.clear();
+    }
+
+    /// A conductor that has to be paused now, and for how many milliseconds.
+    #[must_use]
+    pub fn take_pause(&self) -> Option<(Host, u64)> {
+        self.inner().pauses.pop()
+    }
+
+    /// A conductor has reached this point. Returns whether it is paused from the next tick on.
+    fn reach(&self, point: Breakpoint, host: Host) -> bool {
+        let mut inner = self.inner();
+        let for_ms = inner.breakpoints.remove(&point);
+        inner.pauses.extend(for_ms.map(|for_ms| (host, for_ms)));
+        for_ms.is_some()
+    }
+
+    fn node_at(&self, address: &str) -> Option<NodeId> {
+        let inner = self.inner();
+        let machine = inner.machines.iter().find(|one| one.address() == address);
+        machine.map(|machine| machine.node().id)
+    }
+
+    fn send(&self, from: Asker, node: NodeId, request: Request) {
+        self.inner().send(from, Packet::Request(node, request));
+    }
+}
+
+impl Inner {
+    fn send(&mut self, conductor: Asker, packet: Packet) {
+        let delay = packet_delay(&mut self.chance);
+        self.due.send(delay, (conductor, packet));
+    }
+}

@@ -1,0 +1,92 @@
+//! One request of a user, within the process that has received it.
+
+use crate::world::process::Conductor;
+use baton_model::command::{Command, Reply};
+use baton_model::ids::{NodeId, RequestId, Revision};
+use baton_model::node::early_end;
+use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest};
+
+/// How baton says that it waits for a job that it knows nothing about.
+const LOST_JOB: &str = "the response to the command was lost";
+
+/// What a user does.
+#[derive(Clone, Debug)]
+pub(super) enum Action {
+    /// A request to the owner of the node.
+    Request(NodeRequest),
+    /// An enrolment, or an edit of the revision that the user has read.
+    Propose(Box<Command>),
+    BreakLock,
+    /// Breaks the lock of this revision if baton says that it waits for a lost job.
+    BreakLostJob(Revision),
+}
+
+/// Why an action was not done.
+pub(super) enum Failure {
+    /// A client retries: after 409 or 503, or without a response.
+    Temporary(String),
+    Refused(String),
+}
+
+pub(super) async fn perform(
+    conductor: &Conductor,
+    node: NodeId,
+    id: RequestId,
+    action: Action,
+) -> Result<(), Failure> {
+    match action {
+        Action::Request(request) => ask(conductor, node, id, request).await.map(drop),
+        Action::Propose(command) => propose(conductor, *command).await,
+        Action::BreakLock => break_lock(conductor, node, None).await,
+        Action::BreakLostJob(revision) => {
+            let waiting_for = match ask(conductor, node, id, NodeRequest::Inspect).await? {
+                NodeAnswer::Live(live) => live.waiting_for.unwrap_or_default(),
+                _ => Box::default(),
+            };
+            if !waiting_for.contains(LOST_JOB) {
+                return Err(Failure::Refused(format!("it waits for {waiting_for}")));
+            }
+            break_lock(conductor, node, Some(revision)).await
+        }
+    }
+}
+
+async fn ask(
+    conductor: &Conductor,
+    node: NodeId,
+    id: RequestId,
+    request: NodeRequest,
+) -> Result<NodeAnswer, Failure> {
+    let nodes = conductor.actors.nodes();
+    let result = nodes.request(node, id, request).await;
+    result.map_err(|error| match error {
+        NodeError::Refused(refused) if refused.status != 409 => {
+            Failure::Refused(refused.text.into())
+        }
+        other => Failure::Temporary(other.to_string()),
+    })
+}
+
+async fn propose(conductor: &Conductor, command: Command) -> Result<(), Failure> {
+    match conductor.cluster.propose(command).await {
+        Ok(Reply::Done { .. }) => Ok(()),
+        Ok(Reply::Refused(refusal)) => Err(Failure::Refused(format!("{refusal:?}"))),
+        Err(error) => Err(Failure::Temporary(error.to_string())),
+    }
+}
+
+/// As the admin API does it: the outcome is decided from this conductor's copy of the record.
+async fn break_lock(
+    conductor: &Conductor,
+    node: NodeId,
+    only: Option<Revision>,
+) -> Result<(), Failure> {
+    let command = {
+        let state = conductor.state.read();
+        let record = state.node(node);
+        let record = record.filter(|record| only.is_none_or(|only| record.revision == only));
+        record.and_then(|record| early_end::break_lock(&state, record, "it hangs"))
+    };
+    let command = command.ok_or_else(|| Failure::Refused("that lock is gone".to_owned()))?;
+    propose(conductor, Command::LockBreak(command)).await
+}

@@ -1,0 +1,291 @@
+//! The users: each has one machine, starts one flow after another, and interrupts some of them.
+//!
+//! After the failures they start nothing. They only end a maintenance and break the lock of a lost
+//! job, as the manual tells an operator to.
+
+use super::perform::{Action, Failure, perform};
+use super::{Fleet, FlowMachine, Kind};
+use crate::rng::Rng;
+use crate::trace::{Trace, short};
+use crate::world::net::Host;
+use crate::world::process::{Conductor, Process};
+use baton_flows::nodes::instance_info;
+use baton_flows::requests::{power, verb};
+use baton_model::command::{Command, EditNode};
+use baton_model::ids::RequestId;
+use baton_model::json::Json;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::record::{Fault, NodeRecord};
+use baton_model::port::node::NodeRequest;
+use std::collections::BTreeMap;
+use tokio::sync::oneshot::{self, error::TryRecvError};
+use uuid::Uuid;
+
+/// Between two looks at the node, and before a retry, in milliseconds.
+const PAUSE_MS: (u64, u64) = (200, 1200);
+
+/// The timeout of a request: longer than the wait for a lock and a proposal together.
+const TIMEOUT_MS: u64 = 9_000;
+
+/// Attempts of one request: enough to outlast a takeover and an election.
+const ATTEMPTS_MAX: u32 = 6;
+
+/// The chance of an interruption at each look at running work: about a third of the flows get one.
+const INTERRUPTS_PERCENT: u64 = 3;
+
+/// A maintenance lasts at least so long: longer than a former holder of the lock can send a job.
+const MAINTENANCE_MS: u64 = 2_000;
+
+/// Without a job or a new record for so long, a job may be lost. baton polls at least every 10 s.
+const LOST_JOB_MS: u64 = 12_000;
+
+/// A request that has not succeeded yet.
+struct Pending {
+    name: &'static str,
+    id: RequestId,
+    action: Action,
+    attempts: u32,
+    /// The response to the running attempt, and its deadline.
+    response: Option<(oneshot::Receiver<Result<(), Failure>>, u64)>,
+}
+
+struct User {
+    chance: Rng,
+    /// Whether the next flow waits until the last one has left nothing behind.
+    is_patient: bool,
+    next_at: u64,
+    pending: Option<Pending>,
+    maintenance_ends: Option<u64>,
+}
+
+/// See the module.
+pub struct Users {
+    /// How often each kind of request has succeeded, other than those for flows.
+    pub done: BTreeMap<&'static str, u64>,
+    users: Vec<User>,
+    requests: u64,
+    chance: Rng,
+    trace: Trace,
+}
+
+impl Users {
+    /// The users of `count` machines.
+    #[must_use]
+    pub fn new(mut chance: Rng, trace: Trace, count: u64) -> Self {
+        let user = |number| User {
+            chance: chance.child(&format!("user {number}")),
+            is_patient: chance.chance(50),
+            next_at: 0,
+            pending: None,
+            maintenance_ends: None,
+        };
+        Self {
+            done: BTreeMap::new(),
+            users: (0..count).map(user).collect(),
+            requests: 0,
+            chance,
+            trace,
+        }
+    }
+
+    /// Whether no request is under way.
+    #[must_use]
+    pub fn are_idle(&self) -> bool {
+        self.users.iter().all(|user| user.pending.is_none())
+    }
+
+    /// Sends the requests and heartbeats that are due, each to a random conductor. Flows are started
+    /// and interrupted only if users `work`.
+    pub fn step(&mut self, fleet: &Fleet, processes: &BTreeMap<Host, Process>, work: bool) {
+        let now = self.trace.now();
+        for (user, machine) in self.users.iter_mut().zip(&mut fleet.inner().machines) {
+            let node = machine.node().id;
+            if let Some(heartbeat) = machine.heartbeat.take()
+                && let Some((_, process, conductor)) = any(processes, &mut self.chance)
+            {
+                let (id, request) = (RequestId("".into()), NodeRequest::Heartbeat(heartbeat));
+                // The agent retries with its next heartbeat.
+                process.spawn(async move {
+                    drop(perform(&conductor, node, id, Action::Request(request)).await);
+                });
+            }
+            if now < user.next_at {
+                continue;
+            }
+            user.next_at = now + user.chance.between(PAUSE_MS.0, PAUSE_MS.1);
+            if let Some(name) = user.take_response(now, &self.trace)
+                && Kind::ALL.iter().all(|kind| kind.name() != name)
+            {
+                *self.done.entry(name).or_default() += 1;
+            }
+            if user.pending.is_none() {
+                self.requests += 1;
+                let id = RequestId(format!("flow-{}", self.requests).into());
+                let decision = user.decide(now, machine, &id, work);
+                user.pending = decision.map(|(name, action)| Pending {
+                    name,
+                    id,
+                    action,
+                    attempts: 0,
+                    response: None,
+                });
+            }
+            if let Some(pending) = user.pending.as_mut().filter(|one| one.response.is_none())
+                && let Some((host, process, conductor)) = any(processes, &mut self.chance)
+            {
+                let (id, action) = (pending.id.clone(), pending.action.clone());
+                self.trace.note(format_args!(
+                    "request {} to conductor {host}: {} {}",
+                    id.0,
+                    pending.name,
+                    short(node)
+                ));
+                let (reply, response) = oneshot::channel();
+                pending.attempts += 1;
+                pending.response = Some((response, now + TIMEOUT_MS));
+                process.spawn(async move {
+                    drop(reply.send(perform(&conductor, node, id, action).await));
+                });
+            }
+        }
+    }
+}
+
+/// A random conductor, if it has started.
+fn any<'a>(
+    processes: &'a BTreeMap<Host, Process>,
+    chance: &mut Rng,
+) -> Option<(Host, &'a Process, Conductor)> {
+    let all: Vec<_> = processes.iter().collect();
+    let (host, process) = *chance.pick(&all)?;
+    Some((*host, process, process.conductor()?))
+}
+
+type Decision = (&'static str, Action);
+
+fn edit(name: &'static str, node: &NodeRecord, edits: Vec<NodeEdit>) -> Decision {
+    let edit = EditNode {
+        node: node.id,
+        expect: Some(node.revision),
+        edits,
+    };
+    (name, Action::Propose(Box::new(Command::NodeEdit(edit))))
+}
+
+fn maintenance(name: &'static str, node: &NodeRecord, on: bool) -> Decision {
+    edit(name, node, vec![NodeEdit::Maintenance { on, reason: None }])
+}
+
+impl User {
+    /// Ends the running attempt, if it has a response or has timed out. Returns what has succeeded.
+    fn take_response(&mut self, now: u64, trace: &Trace) -> Option<&'static str> {
+        let pending = self.pending.as_mut()?;
+        let (response, deadline) = pending.response.as_mut()?;
+        let result = match response.try_recv() {
+            Ok(result) => result,
+            Err(TryRecvError::Empty) if now < *deadline => return None,
+            Err(_) => Err(Failure::Temporary("no response".to_owned())),
+        };
+        pending.response = None;
+        let (text, is_retried) = match &result {
+            Ok(()) => ("accepted", false),
+            Err(Failure::Temporary(text)) => (text.as_str(), pending.attempts < ATTEMPTS_MAX),
+            Err(Failure::Refused(text)) => (text.as_str(), false),
+        };
+        let (id, name) = (&pending.id.0, pending.name);
+        trace.note(format_args!("request {id} ({name}) is answered: {text}"));
+        self.pending.take_if(|_| !is_retried);
+        result.is_ok().then_some(name)
+    }
+
+    fn decide(
+        &mut self,
+        now: u64,
+        machine: &mut FlowMachine,
+        id: &RequestId,
+        works: bool,
+    ) -> Option<Decision> {
+        let node = machine.node().clone();
+        if !machine.is_enrolled() {
+            let create = Command::NodeCreate(Box::new(NodeRecord::clone(&node)));
+            return Some(("enrolment", Action::Propose(Box::new(create))));
+        }
+        let state = node.provision_state;
+        // A power fault ends by itself.
+        if node.maintenance && node.fault != Some(Fault::Power) {
+            let ends = *self.maintenance_ends.get_or_insert(now + MAINTENANCE_MS);
+            if ends <= now && !machine.is_writing() {
+                self.maintenance_ends = None;
+                return Some(maintenance("end of maintenance", &node, false));
+            }
+        } else {
+            self.maintenance_ends = None;
+        }
+        if state.is_working() && machine.changed_at + LOST_JOB_MS <= now {
+            machine.changed_at = now;
+            return Some(("lost job", Action::BreakLostJob(node.revision)));
+        }
+        if !works {
+            return None;
+        }
+        if node.is_locked() || state.is_working() || state.is_waiting() {
+            let interrupts = self.chance.chance(INTERRUPTS_PERCENT);
+            return interrupts.then(|| self.interruption(&node));
+        }
+        if !machine.settle() && self.is_patient || node.maintenance {
+            return None;
+        }
+        self.next_flow(machine, id)
+    }
+
+    fn interruption(&mut self, node: &NodeRecord) -> Decision {
+        // Other states refuse most requests.
+        let choices = if node.provision_state.is_waiting() {
+            8
+        } else {
+            4
+        };
+        match self.chance.below(choices) {
+            0 | 1 => ("broken lock", Action::BreakLock),
+            2 => maintenance("maintenance", node, true),
+            3 | 4 => self.power(),
+            _ => ("abort", Action::Request(verb(Verb::Abort))),
+        }
+    }
+
+    fn power(&mut self) -> Decision {
+        let all = [PowerRequest::On, PowerRequest::Off, PowerRequest::Reboot];
+        let request = self.chance.pick(&all).copied().unwrap_or(PowerRequest::On);
+        ("power", Action::Request(power(request, Caller::Operator)))
+    }
+
+    fn next_flow(&mut self, machine: &mut FlowMachine, id: &RequestId) -> Option<Decision> {
+        let node = machine.node().clone();
+        let state = node.provision_state;
+        if self.chance.chance(10) {
+            return Some(self.power());
+        }
+        if state == State::ServiceFailed && self.chance.chance(30) {
+            return Some(("abort", Action::Request(verb(Verb::Abort))));
+        }
+        let is_taken = state == State::Available && node.instance_uuid.is_some();
+        if state.after(Verb::Manage).is_some() && !is_taken && self.chance.chance(50) {
+            return Some(("manage", Action::Request(verb(Verb::Manage))));
+        }
+        let instance = NodeEdit::InstanceInfo(instance_info(&node));
+        if state == State::Available && !is_taken {
+            let tenant = NodeEdit::InstanceUuid(Some(Uuid::from_u64_pair(0, self.chance.bits())));
+            return Some(edit("instance", &node, vec![tenant, instance]));
+        }
+        if node.instance_info == Json::EMPTY && !node.interfaces.has_volumes() {
+            // An adoption needs it.
+            return Some(edit("instance", &node, vec![instance]));
+        }
+        let possible = Kind::ALL.into_iter().filter(|kind| kind.is_possible(&node));
+        let kind = *self.chance.pick(&possible.collect::<Vec<_>>())?;
+        machine.requested.insert(id.clone(), kind);
+        Some((kind.name(), Action::Request(kind.request(state))))
+    }
+}
