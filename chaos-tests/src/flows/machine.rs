@@ -7,7 +7,7 @@ use crate::rng::Rng;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
 use baton_flows::invariants::{Checker, Invariant, Violation};
-use baton_flows::machine::{Durations, Event, Machine};
+use baton_flows::machine::{Durations, Event, Machine, System};
 use baton_flows::{nodes, requests};
 use baton_model::env::Mono;
 use baton_model::hardware::bmc_target;
@@ -170,6 +170,10 @@ impl FlowMachine {
     /// Whether it is at rest. If so, a late request excuses no later mistake.
     pub(super) fn settle(&mut self) -> bool {
         self.at_rest().is_ok() && self.checker.at_rest(&self.node, &self.machine).is_ok()
+    }
+
+    pub(super) fn runs_ramdisk(&self) -> bool {
+        self.machine.system(&self.node) == System::Ramdisk
     }
 
     pub(super) fn is_writing(&self) -> bool {

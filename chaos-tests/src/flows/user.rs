@@ -264,6 +264,11 @@ impl User {
     fn next_flow(&mut self, machine: &mut FlowMachine, id: &RequestId) -> Option<Decision> {
         let node = machine.node().clone();
         let state = node.provision_state;
+        // An adoption takes the machine as it is, so its user starts the instance.
+        if state == State::Active && machine.runs_ramdisk() {
+            let reboot = power(PowerRequest::Reboot, Caller::Operator);
+            return Some(("power", Action::Request(reboot)));
+        }
         if self.chance.chance(10) {
             return Some(self.power());
         }

@@ -242,10 +242,12 @@ impl Machine {
     /// What a device holds. The firmware falls back to the disk.
     fn load(&self, device: BootDevice, node: &NodeRecord) -> System {
         let is_network = device == BootDevice::Pxe;
+        // Conductors serve a ramdisk over the network only until its agent has called.
+        let is_served = || Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none());
         match self.image(device) {
             Some(url) if is_medium_url(url) => System::Ramdisk,
             Some(_) => System::Live,
-            None if is_network && Ramdisk::of(node).is_some() => System::Ramdisk,
+            None if is_network && is_served() => System::Ramdisk,
             None if is_network && boots_from_volume(node) && self.connections.has_volumes() => {
                 System::Live
             }
@@ -259,10 +261,11 @@ impl Machine {
             self.hanging_boots -= 1;
             return;
         }
-        let ramdisk = Ramdisk::of(node).filter(|ramdisk| match self.image(device) {
-            Some(url) => url.contains(ramdisk.files_token()),
-            None => ramdisk.url.is_none(),
-        });
+        let is_its_own = |ramdisk: &Ramdisk| {
+            let image = self.image(device);
+            image.is_none_or(|url| url.contains(ramdisk.files_token()))
+        };
+        let ramdisk = Ramdisk::of(node).filter(is_its_own);
         self.agent = ramdisk.map(|ramdisk| Agent::new(ramdisk.token(), self.now));
     }
 }
