@@ -309,17 +309,22 @@ async fn untold(world: &World) -> Option<String> {
     (!is_told).then(|| format!("{waiting} compute events wait, {dead} were given up"))
 }
 
-/// Whether power sync has read every machine since the clients went.
+/// Whether power sync has read every machine since the clients went. Those for flows may still be
+/// locked, and are not read then.
 async fn stale(world: &World, quiet_ms: Ms) -> Option<String> {
     let member = world.members.first()?;
-    let Some(report) = member.admin("/admin/v1/staleness?worst=1").await else {
+    let path = format!("/admin/v1/staleness?worst={}", world.fleet.nodes.len() + 1);
+    let Some(report) = member.admin(&path).await else {
         return Some("no report of staleness".to_owned());
     };
-    let (oldest, never) = (&report["age_ms"]["max"], &report["never_confirmed"]);
+    let mut rows = report["worst"].as_array().into_iter().flatten();
+    let Some(worst) = rows.find(|row| !row["name"].as_str().is_some_and(is_flow_node)) else {
+        return Some("the report of staleness has no node".to_owned());
+    };
+    let (name, age, is_read) = (&worst["name"], &worst["age_ms"], &worst["confirmed"]);
     let quiet_for = world.now() - quiet_ms;
-    let is_fresh = oldest.as_u64().is_some_and(|oldest| oldest < quiet_for) && *never == 0;
-    (!is_fresh)
-        .then(|| format!("the oldest power state is {oldest} ms old, {never} were never read"))
+    let is_fresh = age.as_u64().is_some_and(|age| age < quiet_for) && *is_read == true;
+    (!is_fresh).then(|| format!("the power state of {name} is {age} ms old; ever read: {is_read}"))
 }
 
 /// Reads every node from every member, which also ends each register's history.

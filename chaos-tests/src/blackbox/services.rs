@@ -2,7 +2,7 @@
 
 use super::history::Ms;
 use super::http;
-use super::network::{BMC_PORT, HUB};
+use super::network::{BMC_PORT, HUB, member_at};
 use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -199,4 +199,29 @@ pub(super) enum What {
     Edge(String),
     /// It was told something, with the outcome.
     Command(String, String),
+}
+
+/// A line of a journal, which happened at `at`.
+pub(super) fn entry(machine: usize, number: u64, at: Ms, shown: &Value) -> Entry {
+    let text = |name: &str| shown[name].as_str().map(str::to_owned);
+    let plain = |value: &Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    let remote = text("remote");
+    let address = remote.as_deref().and_then(|remote| remote.rsplit_once(':'));
+    Entry {
+        machine,
+        number,
+        at,
+        by: address.and_then(|(address, _)| member_at(address)),
+        what: match text("edge") {
+            Some(edge) => What::Edge(edge),
+            None => What::Command(
+                text("command").unwrap_or_default(),
+                plain(&shown["outcome"]),
+            ),
+        },
+    }
 }

@@ -2,8 +2,7 @@
 //! machines and what the compute service heard.
 
 use super::history::Ms;
-use super::network::member_at;
-use super::services::{CARD, CHASSIS, Entry, What, compute_control, control};
+use super::services::{CARD, CHASSIS, What, compute_control, control, entry};
 use super::views;
 use super::world::{PowerEvent, Sample, World, pause};
 use serde_json::{Value, json};
@@ -161,30 +160,5 @@ impl Seen {
             });
         }
         Ok(())
-    }
-}
-
-/// A line of a journal, which happened at `at`.
-pub(super) fn entry(machine: usize, number: u64, at: Ms, shown: &Value) -> Entry {
-    let text = |name: &str| shown[name].as_str().map(str::to_owned);
-    let plain = |value: &Value| {
-        value
-            .as_str()
-            .map_or_else(|| value.to_string(), str::to_owned)
-    };
-    let remote = text("remote");
-    let address = remote.as_deref().and_then(|remote| remote.rsplit_once(':'));
-    Entry {
-        machine,
-        number,
-        at,
-        by: address.and_then(|(address, _)| member_at(address)),
-        what: match text("edge") {
-            Some(edge) => What::Edge(edge),
-            None => What::Command(
-                text("command").unwrap_or_default(),
-                plain(&shown["outcome"]),
-            ),
-        },
     }
 }

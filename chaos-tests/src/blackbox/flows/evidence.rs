@@ -2,8 +2,7 @@
 
 use super::fleet::CONTROL_PORT;
 use crate::blackbox::history::Ms;
-use crate::blackbox::services::{Entry, What, compute_control, control_at};
-use crate::blackbox::watch;
+use crate::blackbox::services::{self, Entry, What, compute_control, control_at};
 use anyhow::{Context as _, ensure};
 use baton_bmc_sim::activity::{self, Device, Event};
 use serde::Deserialize;
@@ -35,7 +34,7 @@ impl Journal {
         let (_, power) = entries(machine, "journal").await?;
         let entry = |shown: &Value| {
             let number = |key: &str| shown[key].as_u64().unwrap_or(0);
-            watch::entry(machine, number("seq"), number("at_ms"), shown)
+            services::entry(machine, number("seq"), number("at_ms"), shown)
         };
         Ok(Self {
             now,

@@ -4,6 +4,7 @@
 //! A flow ends as a [`Flow`]: the node as the API shows it, beside what the simulators saw. The
 //! checks read only that.
 
+mod enroll;
 mod evidence;
 mod fleet;
 mod kind;
