@@ -39,6 +39,8 @@ enum Move<'a> {
     Tell(&'a CommandReport),
     /// The agent does not remember what it has done.
     Forgotten,
+    /// It has run another step in this place, for a former conductor whose request came late.
+    Displaced,
 }
 
 impl<'a> Move<'a> {
@@ -57,6 +59,7 @@ impl<'a> Move<'a> {
             .is_some_and(|last| last.name.starts_with("get_") && last.name.ends_with("_steps"));
         match &last.state {
             CommandState::Failed(failure) if is_first && is_cut_off(name, failure) => Self::Begin,
+            CommandState::Succeeded(result) if is_of_other_step(name, result) => Self::Displaced,
             CommandState::VersionMismatch if is_first && was_listed => Self::Begin,
             CommandState::VersionMismatch if is_first => Self::List,
             _ => Self::Tell(last),
@@ -82,6 +85,13 @@ fn tries<'a>(
 /// Whether a step has failed because its image did not arrive, as when the conductor that served it has died.
 fn is_cut_off(name: &str, failure: &CommandFailure) -> bool {
     name == WRITE_IMAGE && CUT_OFF.contains(&&*failure.kind)
+}
+
+/// Whether a result names another step (`ironic_python_agent/extensions/clean.py`, and its twins).
+fn is_of_other_step(name: &str, result: &Value) -> bool {
+    let keys = Flow::ALL.map(|flow| format!("{}_step", flow.as_str()));
+    let mut steps = keys.iter().filter_map(|key| result[key].as_object());
+    steps.any(|step| name_of(&Json::from_map(step)) != name)
 }
 
 fn is_step(report: &CommandReport) -> bool {
@@ -137,6 +147,11 @@ impl Inner {
                 return Err(AgentFailure::never(
                     "the machine was restarted while the deploy agent worked in it, so it is not known what was done",
                 ));
+            }
+            Move::Displaced => {
+                return Err(AgentFailure::never(format!(
+                    "the deploy agent has run a late request of a former conductor instead of {name}"
+                )));
             }
             Move::List => return self.list(node, flow).await.map(Answer::Steps),
             Move::Begin => {
@@ -392,6 +407,20 @@ mod tests {
         assert_eq!(Move::of(&runs, 2, "a"), Move::Tell(&runs[3]));
         // After a restart of the machine fewer have succeeded than were done.
         assert_eq!(Move::of(&runs, 3, "a"), Move::Forgotten);
+    }
+
+    #[test]
+    fn the_result_of_a_late_request_does_not_count_for_the_next_step() {
+        let step = serde_json::json!({"interface": "deploy", "step": "erase_devices_metadata"});
+        let metadata = || {
+            run(CommandState::Succeeded(
+                serde_json::json!({"clean_step": step}),
+            ))
+        };
+        let twice = [metadata(), metadata()];
+        let first = Move::of(&twice, 0, "deploy.erase_devices_metadata");
+        assert_eq!(first, Move::Tell(&twice[0]));
+        assert_eq!(Move::of(&twice, 1, "deploy.erase_devices"), Move::Displaced);
     }
 
     #[test]
