@@ -12,7 +12,7 @@ use crate::ids::{
 };
 use crate::json::Json;
 use crate::node::cleanup;
-use crate::node::early_end::{Cause, Means, end_early};
+use crate::node::early_end::{Cause, Environment, end_early};
 use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable, clip};
 use crate::node::flash_guard;
 use crate::node::intent::Intent;
@@ -727,7 +727,7 @@ pub fn leave_backup(node: &mut NodeRecord) {
             conductor: entry.by,
             incarnation: Incarnation(0),
         };
-        for change in end_early(node, Cause::Restore, &error, Means::default()) {
+        for change in end_early(node, Cause::Restore, &error, Environment::default()) {
             let outcome = entry.change(node, nobody, change, &mut Vec::new());
             debug_assert!(outcome.is_ok(), "every state with work can fail");
         }

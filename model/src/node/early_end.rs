@@ -47,10 +47,10 @@ pub(crate) enum Cause {
     Restore,
 }
 
-/// What the cluster can do about the end of work.
+/// What the outcome depends on besides the record and the cause.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Means {
-    /// Its feature level.
+pub(crate) struct Environment {
+    /// The feature level of the cluster.
     pub(crate) level: u32,
     /// The services that connect machines.
     pub(crate) provided: Provided,
@@ -61,10 +61,10 @@ pub(crate) fn end_early(
     node: &NodeRecord,
     cause: Cause,
     error: &str,
-    means: Means,
+    environment: Environment,
 ) -> Vec<NodeChange> {
     let state = node.provision_state;
-    let left = left_to_do(node, cause, means);
+    let left = left_to_do(node, cause, environment);
     let error = &if left.job {
         format!("{}. {JOB_WARNING}", error.trim_end_matches('.'))
     } else {
@@ -81,7 +81,7 @@ pub(crate) fn end_early(
         changes.push(NodeChange::ForgetInstance);
     }
     let mut info = Json::from_map(&info);
-    if cause != Cause::Restore && cleanup::is_needed(node, means.provided) {
+    if cause != Cause::Restore && cleanup::is_needed(node, environment.provided) {
         info = cleanup::marked(&info, true);
     }
     changes.push(NodeChange::InternalInfo(info));
@@ -109,7 +109,7 @@ pub(crate) fn end_early(
     if cause == Cause::Abort && Flow::of(state) == Some(Flow::Service) && left.power.is_none() {
         changes.push(by(Verb::Abort));
     }
-    if means.level >= unfinished::LEVEL {
+    if environment.level >= unfinished::LEVEL {
         changes.push(NodeChange::Unfinished(left));
     }
     changes
@@ -117,8 +117,8 @@ pub(crate) fn end_early(
 
 /// What has to be done to the machine. Only an abort changes its power: after a failure the deploy
 /// agent may still be writing, and its ramdisk is where an operator finds the cause.
-fn left_to_do(node: &NodeRecord, cause: Cause, means: Means) -> Unfinished {
-    if means.level < unfinished::LEVEL {
+fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfinished {
+    if environment.level < unfinished::LEVEL {
         return Unfinished::default();
     }
     let is_service = Flow::of(node.provision_state) == Some(Flow::Service);
@@ -136,7 +136,7 @@ fn left_to_do(node: &NodeRecord, cause: Cause, means: Means) -> Unfinished {
         ramdisk: has_ramdisk && is_service,
         job: node.unfinished.job || cause != Cause::Failure && jobs::may_be_running(node),
         late_requests: node.unfinished.late_requests
-            || cause == Cause::BrokenLock && cleanup::is_needed(node, means.provided),
+            || cause == Cause::BrokenLock && cleanup::is_needed(node, environment.provided),
     }
 }
 
@@ -168,9 +168,14 @@ fn maintenance(node: &NodeRecord, cause: Cause, has_job: bool, error: &str) -> V
 ///
 /// # Errors
 /// 400 where Ironic refuses an abort.
-pub(super) fn abort(node: &NodeRecord, means: Means) -> Result<Vec<NodeChange>, Refused> {
+pub(super) fn abort(
+    node: &NodeRecord,
+    environment: Environment,
+) -> Result<Vec<NodeChange>, Refused> {
     if node.provision_state != ProvisionState::ServiceFailed {
-        return Ok(steps::end_later(node).map_or_else(|| aborted(node, means), |mark| vec![mark]));
+        return Ok(
+            steps::end_later(node).map_or_else(|| aborted(node, environment), |mark| vec![mark])
+        );
     }
     if node.maintenance {
         let text = format!(
@@ -186,11 +191,11 @@ pub(super) fn abort(node: &NodeRecord, means: Means) -> Result<Vec<NodeChange>, 
         power: Some(PowerCleanup::StartInstance),
         ..node.unfinished
     };
-    Ok(Vec::from_iter(left.change(node, means.level)))
+    Ok(Vec::from_iter(left.change(node, environment.level)))
 }
 
 /// The changes that end work now because a user has aborted it. The texts are Ironic's.
-pub(super) fn aborted(node: &NodeRecord, means: Means) -> Vec<NodeChange> {
+pub(super) fn aborted(node: &NodeRecord, environment: Environment) -> Vec<NodeChange> {
     let error = match Flow::of(node.provision_state) {
         Some(flow) => {
             let step = Progress::of(node, flow).running().map(steps::name);
@@ -205,7 +210,7 @@ pub(super) fn aborted(node: &NodeRecord, means: Means) -> Vec<NodeChange> {
         }
         None => "Inspection was aborted by request.".to_owned(),
     };
-    end_early(node, Cause::Abort, &error, means)
+    end_early(node, Cause::Abort, &error, environment)
 }
 
 /// The command that breaks the lock of a node and ends its work; `None` if it is not locked.
@@ -231,7 +236,12 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
         _ if level < unfinished::LEVEL => return Some(command),
         IntentKind::Provision { .. } => {
             let error = command.error(&state.host_of(intent.holder), &intent.kind);
-            end_early(node, Cause::BrokenLock, &error, Means { level, provided })
+            end_early(
+                node,
+                Cause::BrokenLock,
+                &error,
+                Environment { level, provided },
+            )
         }
         IntentKind::Connect(why) => {
             left.late_requests |= provided.connects(node);

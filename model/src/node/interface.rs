@@ -1,6 +1,6 @@
 //! What goes into the node core and what comes out of it: context, inputs, effects, notes.
 
-use super::early_end::Means;
+use super::early_end::Environment;
 use super::knobs::Knobs;
 use super::power::{PowerCause, PowerRequest, PowerState};
 use super::provision::{ProvisionState, Verb};
@@ -54,9 +54,9 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// What the cluster can do about work that ends early.
-    pub(super) const fn means(&self) -> Means {
-        Means {
+    /// What work that ends early needs to know.
+    pub(super) const fn environment(&self) -> Environment {
+        Environment {
             level: self.level,
             provided: self.knobs.provided,
         }

@@ -115,7 +115,7 @@ pub enum Standing {
 /// What became of the request `asked` at a relative, as far as its record tells.
 #[must_use]
 pub fn standing(relative: &NodeRecord, asked: &RequestId, request: PowerRequest) -> Standing {
-    if !relative.requests.contains(asked) || relative.is_locked() {
+    if !relative.requests.contains(asked) || relative.is_locked() && !relative.waits_with_lock() {
         return Standing::Waiting;
     }
     // A machine that was not restarted is on as well.

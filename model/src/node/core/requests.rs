@@ -353,7 +353,7 @@ impl NodeCore {
 fn moves(node: &NodeRecord, verb: Verb, context: Context<'_>) -> Result<Vec<NodeChange>, Refused> {
     let by = |verb, target| NodeChange::Provision { verb, target };
     Ok(match verb {
-        Verb::Abort => early_end::abort(node, context.means())?,
+        Verb::Abort => early_end::abort(node, context.environment())?,
         // Manual cleaning ends where it began.
         Verb::Clean => vec![by(verb, Some(ProvisionState::Manageable))],
         // Nothing outside has to report before the steps go on.

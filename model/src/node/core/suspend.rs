@@ -72,7 +72,7 @@ impl NodeCore {
             Some(Suspended::Fail) => {
                 let error = "A power request has stopped the deploy agent during a step, so it is not known \
                              what was done.";
-                let changes = end_early(node, Cause::Failure, error, context.means());
+                let changes = end_early(node, Cause::Failure, error, context.environment());
                 self.propose(expect, changes, Then::Rest, out);
                 return true;
             }

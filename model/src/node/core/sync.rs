@@ -330,7 +330,7 @@ impl NodeCore {
                 &self.record,
                 Cause::Takeover,
                 &text,
-                context.means(),
+                context.environment(),
             ));
         }
         if changes.is_empty() {

@@ -75,7 +75,7 @@ impl NodeCore {
             return false;
         };
         let text = text + &waits_on(&self.record);
-        let changes = end_early(&self.record, Cause::Timeout, &text, context.means());
+        let changes = end_early(&self.record, Cause::Timeout, &text, context.environment());
         self.propose(Some(self.record.revision), changes, Then::Rest, out);
         true
     }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// What is added to `last_error` while the clean-up of networks and volumes fails.
 const NOT_CLEANED_UP: &str =
-    " The machine may still have its former networks and volumes; baton keeps trying: ";
+    "The machine may still have its former networks and volumes; baton keeps trying: ";
 
 /// How long one clean-up may take: two power changes, a medium, and a network service that is slow.
 const LIMIT: Duration = Duration::from_secs(600);
@@ -34,7 +34,7 @@ fn first_error(node: &NodeRecord) -> &str {
     let error = node.last_error.as_deref().unwrap_or_default();
     error
         .split_once(NOT_CLEANED_UP)
-        .map_or(error, |(first, _)| first)
+        .map_or(error, |(first, _)| first.trim_end())
 }
 
 fn machine_steps(view: NodeView<'_>) -> Vec<Step> {
@@ -110,7 +110,8 @@ impl WorkKind for CleanUp {
     fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         let first = first_error(node);
         if !node.unfinished.needs_bmc() {
-            return format!("{first}{NOT_CLEANED_UP}{error}");
+            let text = format!("{first} {NOT_CLEANED_UP}{error}");
+            return text.trim_start().to_owned();
         }
         let first = first.trim_end_matches('.');
         match node.unfinished.power {

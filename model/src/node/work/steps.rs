@@ -142,7 +142,7 @@ impl Steps {
     fn next(&self, view: NodeView<'_>, mut changes: Vec<NodeChange>) -> Next {
         let node = view.node;
         if steps::is_to_end(node, self.flow) {
-            changes.extend(aborted(node, view.context.means()));
+            changes.extend(aborted(node, view.context.environment()));
             return Next::Done(changes);
         }
         if node.provision_state.is_waiting() {

@@ -57,7 +57,7 @@ impl Work {
         hands.note(Note::WorkFailed { error: text.into() });
         let node = hands.node;
         if node.has_provision_lock() {
-            let changes = end_early(node, cause, text, hands.context.means());
+            let changes = end_early(node, cause, text, hands.context.environment());
             // Power sync must not enforce the state from before the work, and it reads nothing in maintenance.
             if cleanup::may_have_switched(node) {
                 return self.look_back(changes, hands);
