@@ -233,7 +233,7 @@ mod tests {
         for part in [
             "deploy) for 3 min 12 s",
             "waiting for the machine",
-            "12:00  told the BMC",
+            "12:00  sent to the BMC",
         ] {
             assert!(text.contains(part), "{part}: {text}");
         }

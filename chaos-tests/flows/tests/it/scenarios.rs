@@ -242,6 +242,8 @@ pub(crate) fn free_machines() -> Vec<Scenario> {
         )
         .when(Manageable, verb(Verb::Provide))
         .node(no_cleaning),
+        flow("inspect, adopt", Manageable, verb(Verb::Inspect), Active)
+            .when(Manageable, verb(Verb::Adopt)),
         clean("reboot between agent steps", &between, Manageable),
     ]);
     all

@@ -1,13 +1,13 @@
-//! Adoption, `adopting` to `active`: nothing on the machine is changed.
+//! Adoption, `adopting` to `active`: the power and the disks of the machine are not changed.
 
-use super::{LockEntry, Next, NodeView, Rules, WorkKind, by};
+use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use crate::hardware::{Slot, Validation, fake, validate};
-use crate::machine::Answer;
+use crate::machine::{Answer, Network};
 use crate::node::edit::Refused;
 use crate::node::power::PowerCause;
 use crate::node::provision::Verb;
+use crate::node::ramdisk;
 use crate::node::record::NodeRecord;
-use crate::node::steps::forget_ramdisk;
 
 #[derive(Debug)]
 pub(super) struct Adopt;
@@ -18,7 +18,7 @@ impl WorkKind for Adopt {
     }
 
     fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        LockEntry::provision(Vec::from_iter(forget_ramdisk(view.node)))
+        LockEntry::provision(agent::revoke(view))
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
@@ -32,6 +32,11 @@ impl WorkKind for Adopt {
                 validate(node, Slot::Deploy, view.context.knobs.provided)
         {
             return Next::Fail(reason.trim_end_matches('.').to_owned());
+        }
+        if ramdisk::is_left(node) {
+            // Fast track has left it with the medium and the network of the ramdisk.
+            let network = agent::connect(view, Network::Instance);
+            return Next::Do(agent::eject(node).into_iter().chain(network).collect());
         }
         self.end(view, None)
     }
