@@ -91,6 +91,13 @@ impl Flow {
         state(&self.node)
     }
 
+    /// Whether it is an aborted service whose instance baton has yet to start.
+    fn awaits_instance(&self) -> bool {
+        let is_aborted =
+            self.kind == Kind::LeaveService || self.interruption == Some(Interruption::Abort);
+        is_aborted && self.state() == "service failed"
+    }
+
     /// Whether it has led to the state that it is for.
     pub(super) fn is_completed(&self) -> bool {
         self.state() == self.kind.target()

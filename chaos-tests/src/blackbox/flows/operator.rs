@@ -1,7 +1,7 @@
 //! The operator of one machine: it chooses a flow, starts it, perhaps interrupts it, and waits.
 //!
 //! It repairs nothing that baton has promised to do itself. It does what the manual asks of an
-//! operator: it lets a job of the BMC end before it touches a failed node, and ends the maintenance.
+//! operator: it lets a job of the BMC end before it touches a failed node, and ends maintenance.
 
 mod interrupt;
 mod prepare;
@@ -204,7 +204,7 @@ impl Operator<'_> {
         while self.world.now() < flow.start + REST_LIMIT_MS {
             if let Some(node) = self.read().await {
                 flow.node = node;
-                if is_at_rest(&flow.node) {
+                if is_at_rest(&flow.node) && !flow.awaits_instance() {
                     break;
                 }
                 self.interfere(&mut flow, &mut plan).await?;
