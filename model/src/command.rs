@@ -19,7 +19,7 @@ use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::record::{Fault, NodeRecord, RefusedLogin};
 use crate::node::steps::Flow;
-use crate::node::unfinished::Unfinished;
+use crate::node::unfinished::{self, Unfinished};
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Told;
 use serde::{Deserialize, Serialize};
@@ -364,6 +364,14 @@ pub enum NodeChange {
     /// Replace what interrupted work has left to do.
     #[serde(serialize_with = "Since::<3>::variant")]
     Unfinished(Unfinished),
+}
+
+impl Unfinished {
+    /// The change that stores this value; `None` if the node has it, or the cluster cannot store it.
+    pub(crate) fn change(self, node: &NodeRecord, level: u32) -> Option<NodeChange> {
+        let is_stored = level >= unfinished::LEVEL && self != node.unfinished;
+        is_stored.then_some(NodeChange::Unfinished(self))
+    }
 }
 
 /// A move of the provision state to its default target.

@@ -1,8 +1,6 @@
 //! What interrupted work has left to do. It is in the record, so it survives a takeover.
 
 use super::provision::ProvisionState;
-use super::record::NodeRecord;
-use crate::command::NodeChange;
 use serde::{Deserialize, Serialize};
 
 /// The feature level that adds [`Unfinished`]. Below it, only networks and volumes are cleaned up.
@@ -45,11 +43,6 @@ pub enum PowerCleanup {
 }
 
 impl Unfinished {
-    /// The change that stores this value; `None` if the node has it, or the cluster cannot store it.
-    pub(crate) fn change(self, node: &NodeRecord, level: u32) -> Option<NodeChange> {
-        (level >= LEVEL && self != node.unfinished).then_some(NodeChange::Unfinished(self))
-    }
-
     /// Drops what is obsolete in the state that the node enters. This is a rule of `apply`.
     pub(crate) const fn enter(&mut self, state: ProvisionState) {
         self.suspended = None;
