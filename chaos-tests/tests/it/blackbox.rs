@@ -52,7 +52,7 @@ fn real_processes_three() {
 
 #[test]
 fn real_processes_five() {
-    play("five", 4, &[POWER]);
+    play("five", 4, &[POWER, &["--members", "5"]]);
 }
 
 #[test]
