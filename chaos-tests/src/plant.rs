@@ -29,8 +29,8 @@ pub enum Plant {
     TwoNotifiers,
     /// In flows: the deploy agent gets another step in place of the one that erases disks.
     SkipErase,
-    /// In flows: the networks of a node in a stable state are not repaired after a late request.
-    SkipRepair,
+    /// In flows: networks and volumes are not cleaned up after an early end or a late request.
+    SkipCleanUp,
 }
 
 impl fmt::Display for Plant {
@@ -47,7 +47,7 @@ impl fmt::Display for Plant {
             Self::LoseEvents => "lose-events",
             Self::TwoNotifiers => "two-notifiers",
             Self::SkipErase => "skip-erase",
-            Self::SkipRepair => "skip-repair",
+            Self::SkipCleanUp => "skip-clean-up",
         })
     }
 }

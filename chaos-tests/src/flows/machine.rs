@@ -40,6 +40,9 @@ const REASONS: [&str; 4] = [
     "did not respond to `power reset`",
 ];
 
+/// What a clean-up that baton will retry adds to `last_error`. It is no error of the flow.
+const CLEAN_UP_NOTE: &str = "The machine may still have its former networks and volumes";
+
 /// How a flow has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Outcome {
@@ -62,6 +65,8 @@ pub struct FlowMachine {
     pub(super) requested: BTreeMap<RequestId, Kind>,
     /// When the record has last changed, or a job has last been writing.
     pub(super) changed_at: u64,
+    /// Until then a conductor is paused in a call for it.
+    pub(super) held_until: u64,
     running: Option<Kind>,
     /// Its user has switched the machine in the running flow, which may then time out.
     was_switched: bool,
@@ -121,6 +126,7 @@ impl FlowMachine {
             heartbeat: None,
             requested: BTreeMap::new(),
             changed_at: 0,
+            held_until: 0,
             running: None,
             was_switched: false,
             versions: 0,
@@ -277,6 +283,7 @@ impl FlowMachine {
         else {
             return;
         };
+        let error = error.filter(|error| !error.trim_start().starts_with(CLEAN_UP_NOTE));
         let error = error.or((!kind.ends_in(state)).then_some("no last_error"));
         self.end_flow(error);
         if let Some(error) = error {

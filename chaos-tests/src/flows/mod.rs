@@ -137,12 +137,20 @@ impl Fleet {
         self.inner().pauses.pop()
     }
 
-    /// A conductor has reached this point. Returns whether it is paused from the next tick on.
-    fn reach(&self, point: Breakpoint, host: Host) -> bool {
-        let mut inner = self.inner();
-        let for_ms = inner.breakpoints.remove(&point);
-        inner.pauses.extend(for_ms.map(|for_ms| (host, for_ms)));
-        for_ms.is_some()
+    /// A conductor has reached this point. With a breakpoint there, it is paused from the next tick on.
+    fn reach(&self, point: Breakpoint, host: Host, node: NodeId) {
+        let inner = &mut *self.inner();
+        let Some(for_ms) = inner.breakpoints.remove(&point) else {
+            return;
+        };
+        inner.pauses.push((host, for_ms));
+        for machine in inner
+            .machines
+            .iter_mut()
+            .filter(|one| one.node().id == node)
+        {
+            machine.held_until = inner.due.now() + for_ms;
+        }
     }
 
     fn node_at(&self, address: &str) -> Option<NodeId> {

@@ -19,8 +19,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 /// The timeout of a call to an agent or a service: as long as that of the slowest BMC command.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A held request waits so long. The pause of its process begins within one tick.
-const HELD: Duration = Duration::from_millis(3);
+/// A connect is several requests, and only the last one changes the machine. A conductor that is
+/// paused in this time, or loses its lock, sends that one late.
+const CONNECT_TAKES: Duration = Duration::from_millis(500);
 
 /// See the module. Calls for other machines go to the farm.
 pub struct FleetPort {
@@ -64,7 +65,7 @@ impl Machines for FleetPort {
                 ..
             } = call
             {
-                self.fleet.reach(Breakpoint::AfterJob, self.me.host);
+                self.fleet.reach(Breakpoint::AfterJob, self.me.host, node);
             }
             let result = response(receiver, budget).await;
             result.unwrap_or_else(|| Err(silent(address, call.operation(), budget)))
@@ -88,7 +89,7 @@ impl FleetPort {
                 let harmless = serde_json::json!({"interface": "deploy", "step": "burnin_cpu"});
                 *step = baton_flows::requests::object(&harmless);
             }
-            (Plant::SkipRepair, AgentCall::Connect(_)) if node.provision_state.is_stable() => {
+            (Plant::SkipCleanUp, AgentCall::Connect(_)) if !node.provision_state.is_working() => {
                 return None;
             }
             _ => {}
@@ -107,13 +108,16 @@ impl Agents for FleetPort {
             return Box::pin(async { Ok(Answer::Done) });
         };
         let (fleet, me) = (self.fleet.clone(), self.me);
-        let is_held = matches!(call, AgentCall::Connect(_))
-            && fleet.reach(Breakpoint::BeforeConnect, me.host);
+        let is_connect = matches!(call, AgentCall::Connect(_));
+        // A late copy of a repair would rarely change anything.
+        if is_connect && node.provision_state.is_working() {
+            fleet.reach(Breakpoint::BeforeConnect, me.host, node.id);
+        }
         let (reply, receiver) = oneshot::channel();
         // A task of its own sends it, even if the actor of the node has stopped meanwhile.
         tokio::spawn(async move {
-            if is_held {
-                sleep(HELD).await;
+            if is_connect {
+                sleep(CONNECT_TAKES).await;
             }
             fleet.send(me, node.id, Request::Agent(node, call, reply));
         });

@@ -53,7 +53,8 @@ struct Pending {
 
 struct User {
     chance: Rng,
-    /// Whether the next flow waits until the last one has left nothing behind.
+    /// Whether the next flow waits until the last one has left nothing behind, and a late request has
+    /// arrived and is repaired. A next flow would change the networks, and so hide a missing repair.
     is_patient: bool,
     next_at: u64,
     pending: Option<Pending>,
@@ -76,7 +77,7 @@ impl Users {
     pub fn new(mut chance: Rng, trace: Trace, count: u64) -> Self {
         let user = |number| User {
             chance: chance.child(&format!("user {number}")),
-            is_patient: chance.chance(50),
+            is_patient: chance.chance(67),
             next_at: 0,
             pending: None,
             maintenance_ends: None,
@@ -234,7 +235,8 @@ impl User {
             let interrupts = self.chance.chance(INTERRUPTS_PERCENT);
             return interrupts.then(|| self.interruption(&node));
         }
-        if !machine.settle() && self.is_patient || node.maintenance {
+        let is_settled = machine.settle() && machine.held_until + PAUSE_MS.1 < now;
+        if !is_settled && self.is_patient || node.maintenance {
             return None;
         }
         self.next_flow(machine, id)

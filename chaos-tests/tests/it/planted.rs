@@ -97,12 +97,11 @@ fn events_that_two_send_are_caught() {
 
 /// The plant is caught by this invariant of flows, and the same run without it is clean.
 fn assert_caught_in_flows(plant: Plant, invariant: &str) {
-    // Many flows and late requests in a short run: the cost of a run is mostly its length.
+    // Many flows in a short run: the cost of a run is mostly its length.
     let plan = |seed, plant| Plan {
         machines: 1,
-        flow_machines: 12,
-        trouble_ms: 30_000,
-        temper: Temper::Isolating,
+        flow_machines: 24,
+        trouble_ms: 20_000,
         plant,
         ..Plan::of(seed)
     };
@@ -122,6 +121,6 @@ fn flows_that_erase_no_disks_are_caught() {
 }
 
 #[test]
-fn late_requests_of_flows_that_nobody_repairs_are_caught() {
-    assert_caught_in_flows(Plant::SkipRepair, "NothingLeft");
+fn flows_that_leave_ports_behind_are_caught() {
+    assert_caught_in_flows(Plant::SkipCleanUp, "NothingLeft");
 }

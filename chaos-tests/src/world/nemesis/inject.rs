@@ -21,8 +21,9 @@ const SILENT_MS: (u64, u64) = (500, 8000);
 /// How long a conductor is drained: through restarts of it.
 const DRAIN_MS: (u64, u64) = (300, 9000);
 
-/// How long a conductor is paused at a breakpoint: from a takeover to beyond the first repair.
-const BREAKPOINT_MS: (u64, u64) = (1500, 14_000);
+/// How long a conductor is paused at a breakpoint: from a takeover to beyond the end of the flow and
+/// the first repair.
+const BREAKPOINT_MS: (u64, u64) = (2000, 20_000);
 
 /// One trouble.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -157,11 +158,11 @@ impl Injection {
         if !bmcs.is_empty() {
             let point = match (chance.below(100), temper) {
                 (0..2, _) => Some(Breakpoint::AfterJob),
-                (2..10, _) | (10..30, Temper::Isolating) => Some(Breakpoint::BeforeConnect),
+                (2..10, _) | (10..25, Temper::Isolating) => Some(Breakpoint::BeforeConnect),
                 _ => None,
             };
             if let Some(point) = point {
-                let for_ms = span(chance, BREAKPOINT_MS);
+                let for_ms = chance.between(BREAKPOINT_MS.0, BREAKPOINT_MS.1);
                 return Self::PauseAt { point, for_ms };
             }
         }
