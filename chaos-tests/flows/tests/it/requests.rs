@@ -249,3 +249,14 @@ fn during_an_upgrade_flows_end_as_usual_and_store_nothing_of_feature_level_3() {
         assert_eq!(state, scenario.goal, "{}", scenario.name);
     }
 }
+
+#[test]
+fn no_command_follows_a_reset_before_the_bmc_can_have_carried_it_out() {
+    let scenario = scenarios::undeploy().over_ipmi().with_power_off_disabled();
+    let mut world = World::new(&scenario);
+    world.ends_in(State::Available);
+    let journal = world.machine.journal().iter();
+    let resets = journal.filter(|(_, event)| matches!(event, Event::Power { .. }));
+    let times: Vec<_> = resets.map(|(at, _)| *at).collect();
+    assert!(times[1].since(times[0]).as_secs() >= 3, "{times:?}");
+}

@@ -25,6 +25,10 @@ pub(in crate::node) const WORK_LIMIT: Duration = Duration::from_secs(7 * 24 * 36
 /// How much longer than usual a boot may take.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// How long a BMC may take to carry out a reset that it has accepted. The machine reads as on all along,
+/// so until then a heartbeat or a boot device could belong to the start before.
+const RESET_DELAY: Duration = Duration::from_secs(3);
+
 /// What enters the log together with the lock. Each wait of the work has a limit of its own.
 pub(super) fn opening(changes: Vec<NodeChange>) -> LockEntry {
     LockEntry {
@@ -342,14 +346,20 @@ pub(super) fn start(view: NodeView<'_>) -> Vec<Step> {
     if !view.node.disable_power_off {
         return off;
     }
-    let on = switch(view, PowerAction::Reset, PowerState::On);
+    let on = reset(view);
     vec![Step::IfPower { on, off }]
+}
+
+fn reset(view: NodeView<'_>) -> Vec<Step> {
+    let mut all = switch(view, PowerAction::Reset, PowerState::On);
+    all.insert(1, Step::Settle(RESET_DELAY));
+    all
 }
 
 /// Ends what still runs after [`stop`], by a reboot, as Ironic does.
 pub(super) fn reboot_if_running(view: NodeView<'_>) -> Option<Step> {
     view.node.disable_power_off.then(|| Step::IfPower {
-        on: switch(view, PowerAction::Reset, PowerState::On),
+        on: reset(view),
         off: Vec::new(),
     })
 }
