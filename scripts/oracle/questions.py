@@ -1,4 +1,4 @@
-"""What both are asked: each endpoint and method of `docs/reference/compatibility.md`, with good and with wrong input."""
+"""What both are asked: each endpoint and method of `docs/reference/compatibility.md`, with good and wrong input."""
 
 # Method, path, and perhaps a body. The method `settle` waits for a state, which it has instead of a body.
 Question = tuple[str, str] | tuple[str, str, object]

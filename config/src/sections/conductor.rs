@@ -41,7 +41,7 @@ section! {
     // --- Placement and locks ---
     /// Conductor group that this conductor serves.
     conductor_group: Group = "", live;
-    /// Rack in which this conductor is. baton spreads the nodes so that the load stays even if a whole rack fails.
+    /// Rack in which this conductor is. It is a label for operators, and has no effect on which nodes the conductor gets.
     rack: String = "", ours;
     /// How long a request waits for the lock of a node before the API returns 409. With 0 it does not wait.
     node_lock_wait: Seconds = 10, ours, live, range(0, 300);

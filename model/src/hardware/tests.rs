@@ -116,7 +116,7 @@ fn each_name_of_a_maker_is_told_with_what_serves_the_same_machines() {
             ),
             (
                 "enabled_boot_interfaces",
-                "names \"ilo-virtual-media\", which is no boot interface; `redfish-virtual-media` serves the same machines"
+                "names \"ilo-virtual-media\", which is not a boot interface; `redfish-virtual-media` serves the same machines"
             ),
         ]
     );

@@ -16,7 +16,7 @@ proptest! {
         let mut bytes = Vec::new();
         packet.encode(&mut bytes);
         // The bits of the fourth byte would send a break, or flush the console.
-        prop_assert_eq!(bytes[3], 0);
+        prop_assert_eq!(bytes.get(3), Some(&0));
         prop_assert_eq!(ConsolePacket::decode(&bytes).unwrap(), packet);
     }
 
