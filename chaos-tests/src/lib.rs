@@ -11,6 +11,7 @@ pub mod farm;
 pub mod flows;
 pub mod invariants;
 pub mod oracle;
+mod plan;
 pub mod plant;
 pub mod rng;
 pub mod scenario;

@@ -3,10 +3,10 @@
 
 use crate::flows::FlowMachine;
 use crate::invariants::{self, Violation, unhealed, unsettled};
-use crate::plant::Plant;
+pub use crate::plan::Plan;
 use crate::workload::{Ask, Call, Told};
 use crate::world::World;
-use crate::world::nemesis::{Nemesis, Temper};
+use crate::world::nemesis::Nemesis;
 use baton_model::node::provision::ProvisionState;
 use std::collections::BTreeMap;
 
@@ -25,57 +25,6 @@ const SETTLING_LIMIT_MS: u64 = 180_000;
 
 /// For how long it must then stay healed: two rounds of power sync.
 const STEADY_MS: u64 = 7_000;
-
-/// What a run is made of.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Plan {
-    /// Decides everything.
-    pub seed: u64,
-    /// Conductors.
-    pub conductors: u64,
-    /// Machines.
-    pub machines: u64,
-    /// Further machines, which run provisioning flows.
-    pub flow_machines: u64,
-    /// How long trouble lasts, in simulated milliseconds; zero for a run without any.
-    pub trouble_ms: u64,
-    /// What kinds of trouble.
-    pub temper: Temper,
-    /// A bug to plant.
-    pub plant: Plant,
-}
-
-impl Plan {
-    /// Three conductors, six machines and twenty seconds of trouble.
-    #[must_use]
-    pub const fn of(seed: u64) -> Self {
-        Self {
-            seed,
-            conductors: 3,
-            machines: 6,
-            flow_machines: 0,
-            trouble_ms: 20_000,
-            temper: Temper::Mixed,
-            plant: Plant::None,
-        }
-    }
-
-    /// The same with six more machines that run flows, and a minute of trouble.
-    #[must_use]
-    pub const fn with_flows(seed: u64) -> Self {
-        Self {
-            flow_machines: 6,
-            trouble_ms: 60_000,
-            ..Self::of(seed)
-        }
-    }
-
-    /// Whether conductors have `fast_track`: in runs with flows and an even seed.
-    #[must_use]
-    pub const fn has_fast_track(&self) -> bool {
-        self.flow_machines > 0 && self.seed.is_multiple_of(2)
-    }
-}
 
 /// What came of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]

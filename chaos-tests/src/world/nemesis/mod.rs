@@ -8,6 +8,7 @@ mod words;
 
 pub use inject::Injection;
 
+pub use crate::plan::Temper;
 use crate::rng::Rng;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
@@ -42,16 +43,6 @@ pub enum Undo {
     ComputeUp,
     /// The compute service is fast again.
     ComputeFast,
-}
-
-/// What kinds of trouble it likes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
-pub enum Temper {
-    /// All of them.
-    #[default]
-    Mixed,
-    /// Conductors that go on working without knowing that the others have gone on without them.
-    Isolating,
 }
 
 impl fmt::Display for Temper {
