@@ -100,3 +100,22 @@ async fn a_step_of_the_deploy_agent_is_named_without_a_warning() {
     assert!(!output.contains("BMC"), "{output}");
     assert_eq!(warnings, "");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_waits_for_its_agent_refuses_an_illegal_verb_at_once() {
+    let world = World::new();
+    world.cluster.apply(Command::RaiseLevel(LEVEL));
+    let id = world.enroll("one").await;
+    world.cluster.lock(id);
+    let verbs = [Verb::Manage, Verb::Done, Verb::Clean, Verb::Wait];
+    let moves = verbs.map(|verb| NodeChange::Provision { verb, target: None });
+    world.cluster.act(id, moves.into());
+    let node = world.get("/v1/nodes/one").await.json();
+    assert_eq!(node["provision_state"], "clean wait");
+    assert_eq!(node["reservation"], Value::Null);
+    let provide = json!({"target": "provide"});
+    world
+        .put("/v1/nodes/one/states/provision", provide)
+        .await
+        .expect(400);
+}

@@ -52,7 +52,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     call.needs(since(verb, &word))?;
     let deadline = cluster.lock_deadline();
     while let Err(error) = check_move(&call, &node, verb, &word) {
-        if !node.is_locked() {
+        if node.lock_against_edits(cluster.state().level()).is_none() {
             return Err(error);
         }
         // The state may become right when the running work ends, or begins to wait for the machine; if it does not in time, the lock
