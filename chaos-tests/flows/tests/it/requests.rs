@@ -260,3 +260,20 @@ fn no_command_follows_a_reset_before_the_bmc_can_have_carried_it_out() {
     let times: Vec<_> = resets.map(|(at, _)| *at).collect();
     assert!(times[1].since(times[0]).as_secs() >= 3, "{times:?}");
 }
+
+#[test]
+fn a_held_service_that_was_switched_off_still_starts_its_instance() {
+    for level in [2, 3] {
+        let steps = ["deploy.burnin_cpu", "deploy.hold"];
+        let mut scenario = scenarios::service("service", &steps, State::Active)
+            .when(
+                State::ServiceHold,
+                power(PowerRequest::Off, Caller::Operator),
+            )
+            .when(State::ServiceHold, verb(Verb::Unhold));
+        scenario.level = level;
+        let mut world = World::new(&scenario);
+        world.ends_in(State::Active);
+        assert_eq!(world.machine.system(world.node()), System::Disk);
+    }
+}

@@ -16,7 +16,7 @@ use crate::node::record::NodeRecord;
 use crate::node::relatives::{Relatives, parent_in_maintenance};
 use crate::node::safety;
 use crate::node::steps::Flow;
-use crate::node::unfinished::{Suspended, Unfinished};
+use crate::node::unfinished::{self, Suspended, Unfinished};
 use crate::planted::planted;
 use std::time::Duration;
 
@@ -103,6 +103,9 @@ impl Power {
     /// What a request does to other work on the node.
     fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
         let node = view.node;
+        if view.context.level < unfinished::LEVEL {
+            return Vec::new();
+        }
         // The request has the last word on the power, not a clean-up that has yet to run.
         let mut left = Unfinished {
             power: None,
