@@ -5,6 +5,7 @@ use crate::world::World;
 use baton_api::{ServeOptions, serve};
 use baton_cli::FleetCommand;
 use baton_model::command::{Command, NodeChange};
+use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::level::LEVEL;
 use baton_model::node::provision::Verb;
@@ -118,4 +119,24 @@ async fn a_node_that_waits_for_its_agent_refuses_an_illegal_verb_at_once() {
         .put("/v1/nodes/one/states/provision", provide)
         .await
         .expect(400);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vif_that_is_gone_is_refused_without_the_lock_of_a_cleaning() {
+    let world = World::with(|options| options.provided.networks = true);
+    let node = json!({"name": "one", "driver": "ipmi", "network_interface": "flat"});
+    let node = world.post("/v1/nodes", node).await.expect(201).json();
+    let id = NodeId(
+        node["uuid"]
+            .as_str()
+            .expect("a text")
+            .parse()
+            .expect("a UUID"),
+    );
+    world.cluster.lock(id);
+    let verbs = [Verb::Manage, Verb::Done, Verb::Clean];
+    let moves = verbs.map(|verb| NodeChange::Provision { verb, target: None });
+    world.cluster.act(id, moves.into());
+    world.delete("/v1/nodes/one/vifs/gone").await.expect(400);
+    assert_eq!(*world.owner.asked.lock().expect("not poisoned"), []);
 }

@@ -247,20 +247,22 @@ async fn remove(
     node: &NodeRecord,
     vif: &str,
 ) -> Result<(), ApiError> {
+    let detach = || {
+        let state = cluster.state();
+        let mut ports = places(&state, node.id);
+        let port = ports.find(|port| vif_of(port).is_some_and(|one| one == vif));
+        let port = port.ok_or_else(|| {
+            ApiError::bad(format!(
+                "Unable to detach VIF {vif} from node {} because it is not attached to it.",
+                node.id
+            ))
+        })?;
+        Ok(Some(bound(port, None)))
+    };
+    // Nova detaches VIFs that the undeploy has removed already, and expects 400 without a wait for the lock.
+    detach()?;
     rewire(cluster, call, node, Rewiring::Detach(vif.into())).await?;
     cluster
-        .change(format!("ports of node {}", node.id), || {
-            let state = cluster.state();
-            let mut ports = places(&state, node.id);
-            let port = ports.find(|port| vif_of(port).is_some_and(|one| one == vif));
-            let port = port.ok_or_else(|| {
-                ApiError::bad(format!(
-                    "Unable to detach VIF {vif} from node {} because it is not attached to it.",
-                    node.id
-                ))
-            })?;
-            Ok(Some(bound(port, None)))
-        })
-        .await?;
-    Ok(())
+        .change(format!("ports of node {}", node.id), detach)
+        .await
 }
