@@ -184,8 +184,9 @@ pub(super) fn abort(
         );
         return Err(Refused::new(400, text));
     }
-    if !ramdisk::is_left(node) {
-        return Ok(vec![by(Verb::Abort)]);
+    if !ramdisk::is_left(node) || environment.level < unfinished::LEVEL {
+        let token = steps::forget_ramdisk(node);
+        return Ok(token.into_iter().chain([by(Verb::Abort)]).collect());
     }
     let left = Unfinished {
         power: Some(PowerCleanup::StartInstance),

@@ -277,3 +277,16 @@ fn a_held_service_that_was_switched_off_still_starts_its_instance() {
         assert_eq!(world.machine.system(world.node()), System::Disk);
     }
 }
+
+#[test]
+fn a_service_whose_lock_was_broken_is_aborted_at_each_feature_level() {
+    for level in [2, 3] {
+        let mut scenario = scenarios::service("service", &["deploy.burnin_cpu"], State::Active);
+        scenario.level = level;
+        let mut world = World::until(&scenario, |world| Ramdisk::of(world.node()).is_some());
+        world.break_lock();
+        assert_eq!(world.node().provision_state, State::ServiceFailed);
+        assert_eq!(world.ask(verb(Verb::Abort)), Ok(()));
+        world.ends_in(State::Active);
+    }
+}

@@ -14,6 +14,8 @@ use crate::node::edit::Refused;
 use crate::node::intent::{BmcWrite, Intent, IntentKind};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::record::NodeRecord;
+use crate::node::steps;
+use crate::node::unfinished;
 use crate::node::work::{self, NodeView, WorkKind};
 use crate::pool::Priority;
 use crate::port::node::{NodeAnswer, NodeError, NodeRequest};
@@ -89,7 +91,20 @@ impl NodeCore {
                     out.push(Effect::Answer { asker, answer });
                 } else if !context.is_owner {
                     // The owner carries it out, once its lock is free.
-                    if suspends(&request, context.level) && self.check(context, &request).is_ok() {
+                    // An owner of the release before would not resume a step that has to run to its end.
+                    let is_resumed = context.level >= unfinished::LEVEL
+                        || !matches!(
+                            request,
+                            NodeRequest::Provision {
+                                verb: Verb::Abort,
+                                ..
+                            }
+                        )
+                        || steps::end_later(&self.record).is_none();
+                    if suspends(&request, context.level)
+                        && is_resumed
+                        && self.check(context, &request).is_ok()
+                    {
                         self.suspend(context, out);
                     }
                     let answer = Err(NodeError::NotOwner(None));

@@ -17,6 +17,8 @@ pub(super) fn is_sign_of_life(old: &NodeRecord, new: &NodeRecord) -> bool {
     old.provision_state != new.provision_state
         || old.provision_updated_at != new.provision_updated_at
         || old.driver_internal_info != new.driver_internal_info
+        // Work that holds the lock has its own limits.
+        || old.has_provision_lock()
         // Maintenance stops the clock.
         || old.maintenance != new.maintenance
 }
