@@ -241,7 +241,7 @@ fn walk(vendor: &str, task: u8) {
         step("raid", "create_configuration"),
         step("management", "clear_secure_boot_keys"),
     ]);
-    browser.shows(&view, r"Updating bmc Running, [1-9]\d? %.*Thenbios");
+    browser.shows(&view, r"Updating bmc Running, [1-9]\d? %.*Nextbios");
     machine.has_task(&dev, task);
     if task == 2 {
         // Its download is over, so it is not begun anew.
