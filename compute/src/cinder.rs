@@ -7,7 +7,7 @@ use crate::login::ServiceLogin;
 use crate::rest::{Dialect, Rest, escaped, text};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::AgentFailure;
+use baton_model::machine::{AgentFailure, Tenant};
 use baton_model::port::BoxFuture;
 use baton_model::port::volume::{Attachments, Exports, Volumes};
 use baton_model::secret::Secret;
@@ -39,7 +39,12 @@ impl CinderClient {
         Ok(all)
     }
 
-    async fn attach_one(&self, wish: &Attachments, id: &str) -> Result<(), AgentFailure> {
+    async fn attach_one(
+        &self,
+        wish: &Attachments,
+        id: &str,
+        tenant: &Tenant,
+    ) -> Result<(), AgentFailure> {
         let missing =
             || AgentFailure::never(format!("Cinder has no volume {id} that this node may use"));
         let volume = self
@@ -56,7 +61,7 @@ impl CinderClient {
         }
         // Only a login that sees other projects is told.
         let project = volume["os-vol-tenant-attr:tenant_id"].as_str();
-        if !wish.tenant.may_use(project) {
+        if !tenant.may_use(project) {
             return Err(missing());
         }
         if let status @ ("creating" | "downloading" | "detaching") = text(&volume["status"]) {
@@ -83,7 +88,7 @@ impl Volumes for CinderClient {
         Box::pin(async move {
             let mut missing = wish.volumes.clone();
             for one in self.attachments(wish.node).await? {
-                let wanted = missing.iter().position(|id| one["volume_id"] == **id);
+                let wanted = missing.iter().position(|(id, _)| one["volume_id"] == **id);
                 // One that a former conductor has left half made is made anew.
                 if let Some(at) = wanted.filter(|_| one["status"] == "attached") {
                     missing.remove(at);
@@ -92,8 +97,8 @@ impl Volumes for CinderClient {
                     self.0.tell("DELETE", &path, Value::Null).await?;
                 }
             }
-            for id in &missing {
-                self.attach_one(&wish, id).await?;
+            for (id, tenant) in &missing {
+                self.attach_one(&wish, id, tenant).await?;
             }
             Ok(())
         })

@@ -94,11 +94,13 @@ impl NeutronClient {
         Self(Rest::new(NEUTRON, login))
     }
 
-    /// The network of this id or name.
-    async fn network(&self, named: &str) -> Result<Value, AgentFailure> {
+    /// The network of this id or name, among those of `tenant`. `shared` does not count: it is also
+    /// true of a network that is shared only with the project of baton's login.
+    async fn network(&self, named: &str, tenant: &Tenant) -> Result<Value, AgentFailure> {
         for key in ["id", "name"] {
             let path = format!("networks?{key}={}", escaped(named));
             let mut found = self.0.list(&path, "networks").await?;
+            found.retain(|network| tenant.may_use(network["project_id"].as_str()));
             if found.len() > 1 {
                 return Err(AgentFailure::never(format!(
                     "Neutron has {} networks of the name {named}; write the id of the one that is meant",
@@ -109,8 +111,13 @@ impl NeutronClient {
                 return Ok(one);
             }
         }
+        let among = if tenant.may_use(None) {
+            ""
+        } else {
+            " in the project that has named it"
+        };
         Err(AgentFailure::never(format!(
-            "Neutron has no network {named}"
+            "Neutron has no network {named}{among}"
         )))
     }
 
@@ -145,7 +152,7 @@ impl NeutronClient {
     async fn connect_ramdisk(&self, wish: &Connection) -> Result<Vec<Value>, AgentFailure> {
         let (mut network, mut missing) = (Value::Null, Vec::new());
         if let Some(wanted) = &wish.ramdisk {
-            network = self.network(&wanted.network).await?;
+            network = self.network(&wanted.network, &wanted.tenant).await?;
             missing.extend(&wanted.cards);
         }
         let mut there = Vec::new();
@@ -285,9 +292,10 @@ impl Networks for NeutronClient {
                     "port {vif} is a subport of a trunk; attach the parent port of the trunk"
                 )));
             }
-            Ok(physical_networks(
-                &self.network(text(&port["network_id"])).await?,
-            ))
+            // A project's port may be in a network of another project.
+            let any = Tenant::default();
+            let network = self.network(text(&port["network_id"]), &any).await?;
+            Ok(physical_networks(&network))
         })
     }
 }

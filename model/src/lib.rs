@@ -5,6 +5,7 @@
 //! arrives as an argument. Two replicas that apply the same commands hold the same bytes.
 
 pub mod apply;
+pub mod authority;
 pub mod boot_times;
 pub mod causes;
 pub mod command;

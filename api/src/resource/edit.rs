@@ -3,6 +3,7 @@
 //! A patch is applied to the unmasked values of the fields that it names. What comes out is proposed with the revision that was
 //! read, so a patch is atomic and never lost to another one.
 
+use super::authority::authorize;
 use super::field::Field;
 use super::form::unexpected_key;
 use super::item::{Editable, Item};
@@ -68,8 +69,9 @@ pub(crate) async fn create<T: Editable>(
     resource: &'static Resource<T>,
 ) -> Result<Reply, ApiError> {
     let draft = draft(cluster, call, resource).await?;
-    let (ident, change) = T::create(cluster, call, draft)?;
+    let (ident, mut change) = T::create(cluster, call, draft)?;
     check_nodes(cluster, call, resource, &change)?;
+    authorize(cluster, call, &mut change)?;
     let what = format!("{} {ident}", resource.word);
     cluster.propose(what, &change).await?;
     // A client that deletes it at once gets the 404 it asked for.
@@ -163,9 +165,10 @@ pub(crate) async fn update<T: Editable>(
         .change(format!("{} {ident}", resource.word), || {
             let old = find(cluster, call, resource, &ident)?;
             let draft = patched(cluster, call, resource, &old, &patch)?;
-            let change = old.replace(cluster, call, draft)?;
-            if let Some(change) = &change {
+            let mut change = old.replace(cluster, call, draft)?;
+            if let Some(change) = &mut change {
                 check_nodes(cluster, call, resource, change)?;
+                authorize(cluster, call, change)?;
             }
             Ok(change)
         })

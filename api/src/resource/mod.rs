@@ -7,6 +7,7 @@
 //!
 //! What two items may not share and when they may change is decided by the model, where the whole state is seen.
 
+pub(crate) mod authority;
 pub(crate) mod edit;
 pub(crate) mod field;
 pub(crate) mod filter;

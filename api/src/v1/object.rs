@@ -6,6 +6,7 @@ use crate::http::error::ApiError;
 use crate::http::ident::{draw_uuid, is_name, parse_uuid};
 use crate::http::out::Out;
 use crate::http::policy::{Access, Action, Belonging, TARGETS};
+use crate::resource::authority::CHOOSE_UUID;
 use crate::resource::field::{Field, Look, Show};
 use crate::resource::filter::{Asked, Filter, Sieve};
 use crate::resource::form::{Form, is_mac};
@@ -262,6 +263,8 @@ impl Editable for Thing {
     fn guard(source: &Source, field: &str) -> Option<Action> {
         match (source.kind, field) {
             (Kind::Allocation, "owner") => Some("baremetal:allocation:create_restricted"),
+            // It becomes the `instance_uuid` of the node.
+            (Kind::Allocation, "uuid") => Some(CHOOSE_UUID),
             (Kind::Runbook, "owner") => Some("baremetal:runbook:update:owner"),
             (Kind::Runbook, "public") => Some("baremetal:runbook:update:public"),
             _ => None,

@@ -70,7 +70,7 @@ impl Networks {
                 let all = self
                     .networks
                     .iter()
-                    .map(|(id, name)| json!({"id": id, "name": name, "provider:physical_network": "racks"}));
+                    .map(|(id, name)| json!({"id": id, "name": name, "project_id": "tenant", "provider:physical_network": "racks"}));
                 (200, json!({"networks": filtered(all, query)}))
             }
             ("GET", "ports", None) => {

@@ -39,6 +39,7 @@ fn wish(ramdisk: Option<&str>, vif: Option<&str>, has_instance: bool) -> Connect
         node: NodeId(Uuid::from_u128(7)),
         ramdisk: ramdisk.map(|network| RamdiskNetwork {
             network: network.into(),
+            tenant: Tenant::default(),
             security_groups: Vec::new(),
             cards: vec![card()],
         }),
@@ -203,4 +204,26 @@ async fn a_node_of_a_project_gets_no_port_of_another_one() {
             "{error}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_ramdisk_gets_no_port_in_a_network_of_another_project() {
+    let simulator = simulator().await;
+    let id = simulator.network("private").to_string();
+    let client = client(&simulator);
+    let connect = |network: &str, project: &str| {
+        let mut wish = wish(Some(network), None, false);
+        wish.ramdisk.as_mut().expect("it has").tenant = Tenant(vec![project.into()]);
+        client.connect(wish)
+    };
+    for network in ["private", &id] {
+        let error = connect(network, "other").await.expect_err(network);
+        assert!(
+            error.is_final && error.text.contains("has no network"),
+            "{error}"
+        );
+        assert!(of_machine(&simulator).is_empty());
+    }
+    assert_eq!(connect("private", "tenant").await, Ok(()));
+    assert_eq!(of_machine(&simulator).len(), 1);
 }

@@ -2,9 +2,10 @@
 
 use baton_config::Config;
 use baton_config::sections::{NeutronSection, PxeSection};
+use baton_model::authority::authors;
 use baton_model::driver::python::flag;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, BootMode, Network};
+use baton_model::machine::{AgentFailure, BootMode, Network, Tenant};
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
@@ -68,8 +69,12 @@ fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Card {
     card
 }
 
-/// The network for the ramdisk in this state, and its security groups. What a node names itself goes first.
-fn network_of(options: &NeutronSection, node: &NodeRecord) -> Option<(String, Vec<String>)> {
+/// The network for the ramdisk in this state, who has named it, and its security groups. What a
+/// node names itself goes first.
+fn network_of(
+    options: &NeutronSection,
+    node: &NodeRecord,
+) -> Option<(String, Tenant, Vec<String>)> {
     use ProvisionState::{
         Available, CleanHold, CleanWait, Cleaning, InspectWait, Inspecting, Manageable, RescueWait,
         Rescuing, ServiceHold, ServiceWait, Servicing,
@@ -104,10 +109,11 @@ fn network_of(options: &NeutronSection, node: &NodeRecord) -> Option<(String, Ve
     };
     let own = node.driver_info.to_map();
     let own = own.get(key).and_then(Value::as_str).map(str::to_owned);
+    let tenant = own.as_ref().map(|_| authors::of_driver_info(node, key));
     let network = own
         .or_else(|| network.clone())
         .or_else(|| options.provisioning_network.clone());
-    Some((network?, groups.clone()))
+    Some((network?, tenant.unwrap_or_default(), groups.clone()))
 }
 
 /// The network service, and what the configuration says about it.
@@ -185,8 +191,9 @@ impl Neutron {
             .unwrap_or(!is_flat && self.options.fail_on_port_binding_failure);
         let ramdisk = match network_of(&self.options, node) {
             _ if wanted != Network::Ramdisk || has_instance => None,
-            Some((network, groups)) => Some(RamdiskNetwork {
+            Some((network, tenant, groups)) => Some(RamdiskNetwork {
                 network: network.into(),
+                tenant,
                 security_groups: groups.into_iter().map(Into::into).collect(),
                 cards: self.boot_cards(state, node)?,
             }),

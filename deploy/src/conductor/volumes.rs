@@ -18,9 +18,12 @@ pub(super) async fn connect(
     node: &NodeRecord,
     wanted: Network,
 ) -> Result<(), AgentFailure> {
-    let targets = targets(&state.read(), node.id);
+    let targets = targets(&state.read(), node);
     let volumes = match wanted {
-        Network::Instance => targets.iter().map(|target| target.volume.clone()).collect(),
+        Network::Instance => targets
+            .iter()
+            .map(|target| (target.volume.clone(), target.tenant.clone()))
+            .collect(),
         // After a failed rebuild the former system may still write to them.
         Network::Nothing if node.provision_state != ProvisionState::DeployFailed => Vec::new(),
         // A free node whose agent runs on (fast track) has no instance.
@@ -35,7 +38,6 @@ pub(super) async fn connect(
     }
     let wish = Attachments {
         node: node.id,
-        tenant: node.tenant(),
         instance: node.instance_uuid,
         connector: Json::from_map(&connector),
         volumes,
@@ -59,7 +61,7 @@ pub(super) async fn script(
     use ProvisionState::{Deploying, Servicing, Unrescuing};
     let starts = node.provision_state.is_deployed()
         || matches!(node.provision_state, Deploying | Servicing | Unrescuing);
-    let mut targets = targets(&state.read(), node.id);
+    let mut targets = targets(&state.read(), node);
     targets.retain(|target| target.is_iscsi);
     if !starts || !boots_from_volume(node) || targets.first()?.index != 0 {
         return None;

@@ -90,7 +90,7 @@ impl Glance {
         }
     }
 
-    /// Looks an image up for a machine of these projects, its owner and its lessee.
+    /// Looks an image up for the project that has named it.
     pub(super) async fn find(
         &self,
         image: &GlanceImage,
@@ -124,11 +124,11 @@ impl Glance {
         if *record.status != *"active" {
             return Err(refuse(format!("its status is {}", record.status)));
         }
-        // Nodes without a project are changed by administrators and Nova only, who may use every image.
+        // Operators and Nova may use every image.
         let is_free = tenant.0.is_empty() || *record.visibility == *"community";
         if !is_free && !self.is_for(access, &record, tenant).await? {
             return Err(refuse(
-                "it belongs to another project than the node; share it with the project of the node's owner or lessee, or make it \
+                "it is not available to the project that has set image_source; share it with that project, or make it \
                  public"
                     .to_owned(),
             ));
@@ -184,8 +184,8 @@ impl Glance {
             )));
         }
         usable.pop().ok_or_else(|| {
-            let reason = "no active image has this name among the public ones and those of the node's projects; check the name, or \
-                          use the id";
+            let reason = "no active image has this name among the public ones and those of the project that has set \
+                          image_source; check the name, or use the id";
             refuse(reason.to_owned())
         })
     }
@@ -210,8 +210,7 @@ impl Glance {
         })
     }
 
-    /// Whether an image may be written to a machine of these projects. Whoever belongs to one of them can name any image there, and
-    /// baton's login may see them all.
+    /// Whether an image is available to `tenant`. baton's login may see those of all projects.
     async fn is_for(
         &self,
         access: &Access,

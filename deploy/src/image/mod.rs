@@ -29,6 +29,7 @@ use crate::background;
 use crate::flight::Flights;
 use crate::store::{Coding, Store, Stored};
 use crate::web::{FETCHES_MAX, Web, WebAddress};
+use baton_model::authority::authors;
 use baton_model::machine::Tenant;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
@@ -216,7 +217,7 @@ impl Images {
         match wish {
             ImageWish::Described(spec) => Ok((self.web.clone(), spec.clone())),
             ImageWish::Glance(image, image_type) => {
-                let found = self.find_in_glance(image, &node.tenant()).await?;
+                let found = self.find_in_glance(image, &authors::of_image(node)).await?;
                 let image_type = image_type.unwrap_or(found.spec.image_type);
                 Ok((
                     found.web,
@@ -241,10 +242,9 @@ impl Images {
 
     /// Where Glance has a kernel or ramdisk, and the client that it lets in.
     pub(crate) async fn find_boot_file(&self, id: Uuid) -> Result<(Web, WebAddress), ImageError> {
-        /// The id of no project: what is booted must be for everybody, since whoever may change a node could name any image.
-        const NOBODY: &str = "";
+        // What is booted must be for everybody, since whoever may change a node could name any image.
         let found = self
-            .find_in_glance(&GlanceImage::Id(id), &Tenant(vec![NOBODY.into()]))
+            .find_in_glance(&GlanceImage::Id(id), &Tenant::nobody())
             .await?;
         match found.spec.source {
             ImageSource::Web(address) => Ok((found.web, address)),

@@ -164,9 +164,16 @@ impl AgentFailure {
 pub struct Tenant(pub Vec<Box<str>>);
 
 impl Tenant {
+    /// One that may use only what is public: no project has an empty id.
+    #[must_use]
+    pub fn nobody() -> Self {
+        Self(vec!["".into()])
+    }
+
     /// Whether it may use what belongs to this project.
     #[must_use]
     pub fn may_use(&self, project: Option<&str>) -> bool {
+        let project = project.filter(|project| !project.is_empty());
         self.0.is_empty() || self.0.iter().any(|own| Some(&**own) == project)
     }
 }

@@ -12,7 +12,6 @@ use crate::json::Json;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
 use crate::level::Since;
-use crate::machine::Tenant;
 use crate::machine::{Health, LogAlarm};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -260,12 +259,6 @@ pub struct NodeRecord {
 }
 
 impl NodeRecord {
-    /// The projects whose members may change the node; none if only administrators and Nova do.
-    #[must_use]
-    pub fn tenant(&self) -> Tenant {
-        Tenant(self.owner.iter().chain(&self.lessee).cloned().collect())
-    }
-
     /// The reason that a login at the BMC has now; none, [`LogIndex`] 0, once it was refused.
     #[must_use]
     pub const fn reason_to_log_in(&self) -> LogIndex {

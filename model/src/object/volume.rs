@@ -1,9 +1,11 @@
 //! The volumes of a node: what its volume connectors and volume targets say, and whether it can boot by them.
 
 use super::Kind;
+use crate::authority::authors;
 use crate::hardware::Provided;
 use crate::ids::NodeId;
 use crate::json::Json;
+use crate::machine::Tenant;
 use crate::node::ramdisk::boots_from_volume;
 use crate::node::record::NodeRecord;
 use crate::secret::Secret;
@@ -21,6 +23,8 @@ const NAME_BYTES_MAX: usize = 223;
 pub struct Target {
     /// `volume_id`
     pub volume: Box<str>,
+    /// Who has named the volume.
+    pub tenant: Tenant,
     /// `boot_index`
     pub index: u64,
     /// Whether `volume_type` is `iscsi`.
@@ -31,13 +35,14 @@ pub struct Target {
 
 /// The volume targets of a node, the one to boot from first.
 #[must_use]
-pub fn targets(state: &ClusterState, node: NodeId) -> Vec<Target> {
-    let all = state.objects().of_node(node, Kind::VolumeTarget, None);
+pub fn targets(state: &ClusterState, node: &NodeRecord) -> Vec<Target> {
+    let all = state.objects().of_node(node.id, Kind::VolumeTarget, None);
     let all = all.map(|target| {
         let body = Value::Object(target.body.to_map());
         let kind = body["volume_type"].as_str().unwrap_or_default();
         Target {
             volume: body["volume_id"].as_str().unwrap_or_default().into(),
+            tenant: authors::of_volume(node, target),
             index: body["boot_index"].as_u64().unwrap_or(u64::MAX),
             is_iscsi: kind.eq_ignore_ascii_case("iscsi"),
             properties: Secret::new(
@@ -84,7 +89,7 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
         return Ok(());
     }
     let id = node.id;
-    let first = targets(state, id)
+    let first = targets(state, node)
         .into_iter()
         .find(|target| target.index == 0);
     let has_image = node.instance_info.to_map().contains_key("image_source");

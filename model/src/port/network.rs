@@ -24,6 +24,8 @@ pub struct Card {
 pub struct RamdiskNetwork {
     /// Name or id.
     pub network: Box<str>,
+    /// Who has named it.
+    pub tenant: Tenant,
     /// Ids of its security groups.
     pub security_groups: Vec<Box<str>>,
     /// The cards.

@@ -12,14 +12,12 @@ use std::collections::BTreeMap;
 pub struct Attachments {
     /// The machine.
     pub node: NodeId,
-    /// Who uses it.
-    pub tenant: Tenant,
     /// Its instance.
     pub instance: Option<uuid::Uuid>,
     /// By what the storage knows it, such as `initiator`.
     pub connector: Json,
-    /// The ids of the volumes.
-    pub volumes: Vec<Box<str>>,
+    /// The ids of the volumes, each with who has named it.
+    pub volumes: Vec<(Box<str>, Tenant)>,
 }
 
 /// How volumes are reached, by their ids: the same as `properties` of a volume target.

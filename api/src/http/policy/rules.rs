@@ -318,4 +318,9 @@ pub(super) const ACTIONS: &[(&str, &[&str])] = &[
         "rule:system_user or rule:owner_manager or rule:lessee_manager",
         &["volume:create", "volume:delete"],
     ),
+    // Not in Ironic. They are asked only for callers who act for a project (`resource/authority.rs`).
+    (
+        "rule:system_user",
+        &["reserved:switch", "reserved:conductor", "reserved:uuid"],
+    ),
 ];

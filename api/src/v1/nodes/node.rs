@@ -6,6 +6,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::draw_uuid;
 use crate::http::policy::{Access, Action, Belonging};
+use crate::resource::authority::CHOOSE_UUID;
 use crate::resource::item::{Editable, Item};
 use baton_model::command::{Command, DeleteNode};
 use baton_model::hardware::{Slot, compose};
@@ -226,6 +227,8 @@ impl Editable for Node {
             "properties" => "baremetal:node:update:properties",
             "retired" | "retired_reason" => "baremetal:node:update:retired",
             "shard" => "baremetal:node:update:shard",
+            // Cinder takes it for the UUID of a server, and baton uses the attachments of that server.
+            "uuid" => CHOOSE_UUID,
             "driver" => "baremetal:node:update:driver_interfaces",
             field if field.ends_with("_interface") => "baremetal:node:update:driver_interfaces",
             _ => return None,

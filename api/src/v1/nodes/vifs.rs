@@ -5,7 +5,6 @@ use crate::cluster::{Change, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
-use crate::http::policy::Belonging;
 use crate::http::reply::Reply;
 use baton_model::command::Command;
 use baton_model::machine::{self, AgentCall, Answer, Tenant};
@@ -133,7 +132,7 @@ fn bound(port: &Object, vif: Option<&str>) -> Change {
     }
 }
 
-/// Where Neutron has the network of a VIF.
+/// Where Neutron has the network of a VIF. Fails for a port of another project than the caller's.
 async fn physical_networks(
     cluster: &Handle,
     call: &Call,
@@ -143,16 +142,7 @@ async fn physical_networks(
     if !cluster.options().provided.has_networks(node) {
         return Ok(Vec::new());
     }
-    // Nova attaches ports before the node is leased to their project.
-    let serves_all = call
-        .access
-        .check_also("baremetal:node:list_all", Belonging::nobodys)
-        .is_ok();
-    let tenant = if serves_all {
-        Tenant::default()
-    } else {
-        node.tenant()
-    };
+    let tenant = Tenant(Vec::from_iter(call.access.project()?.map(Box::from)));
     let question = machine::Call::Agent(AgentCall::FindVif(Box::new((vif.into(), tenant))));
     match cluster.ask(call, node, question).await? {
         Answer::PhysicalNetworks(names) => Ok(names),

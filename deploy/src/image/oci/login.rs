@@ -4,6 +4,7 @@ use super::reference::Reference;
 use crate::web::{Web, WebAddress};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use baton_model::authority::authors::may_send_pull_secret;
 use baton_model::node::record::NodeRecord;
 use baton_model::secret::Secret;
 use serde_json::Value;
@@ -18,16 +19,20 @@ pub(super) struct Login(Secret<String>);
 impl Login {
     /// `image_pull_secret` of the instance, else of the node.
     pub(super) fn of_node(node: &NodeRecord) -> Option<Self> {
-        [&node.instance_info, &node.driver_info]
-            .into_iter()
-            .find_map(|info| {
-                let info = info.to_map();
-                let secret = info
-                    .get("image_pull_secret")?
-                    .as_str()
-                    .filter(|secret| !secret.is_empty())?;
-                Some(Self::read(secret))
-            })
+        [
+            ("instance_info", &node.instance_info),
+            ("driver_info", &node.driver_info),
+        ]
+        .into_iter()
+        .filter(|(field, _)| may_send_pull_secret(node, field))
+        .find_map(|(_, info)| {
+            let info = info.to_map();
+            let secret = info
+                .get("image_pull_secret")?
+                .as_str()
+                .filter(|secret| !secret.is_empty())?;
+            Some(Self::read(secret))
+        })
     }
 
     /// The entry for `host` in `[oci]authentication_config`.

@@ -2,6 +2,7 @@
 //! `conductor/manager.py:_get_steps_for_automated_cleaning`.
 
 use super::request;
+use crate::authority::authors;
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object, Objects, runbook};
@@ -42,7 +43,13 @@ impl CleaningRunbooks {
         let wanted = self.wanted(node)?;
         let by_name = objects.by_name(Kind::Runbook, &wanted);
         let by_id = || objects.get(Kind::Runbook, Uuid::try_parse(&wanted).ok()?);
-        by_name.or_else(by_id).cloned()
+        let found = by_name.or_else(by_id)?;
+        let body = found.body.to_map();
+        let is_usable = !self.from_node
+            || body.get("public") == Some(&Value::Bool(true))
+            || authors::of_driver_info(node, "cleaning_runbook")
+                .may_use(body.get("owner").and_then(Value::as_str));
+        is_usable.then(|| Arc::clone(found))
     }
 
     /// The steps of `found`, the node's runbook; `None` if the drivers' steps are to clean it.

@@ -1,0 +1,51 @@
+//! The one place where a caller's change of a record gets its author, or is refused because it
+//! names what is reserved for operators.
+
+use crate::cluster::{Change, Cluster, whose};
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::policy::{Action, Belonging};
+use axum::http::StatusCode;
+use baton_model::authority::attribute;
+use baton_model::authority::reserved::{Reason, Reserved};
+
+/// The rule for choosing a UUID by which Nova, Cinder or Neutron find what belongs to a machine.
+pub(crate) const CHOOSE_UUID: Action = "baremetal:reserved:uuid";
+
+/// Notes the caller as the author of what the change sets.
+pub(super) fn authorize(
+    cluster: &Cluster,
+    call: &Call,
+    change: &mut Change,
+) -> Result<(), ApiError> {
+    let project = call.access.project()?;
+    let state = cluster.state();
+    let node = change.nodes.last().and_then(|id| state.node(*id));
+    let of = node.map_or_else(|| Belonging::made_by(project), |node| whose(node));
+    attribute(&state, &mut change.command, project)
+        .iter()
+        .filter(|one| one.reason != Reason::Instance || cluster.notifier.is_sending())
+        .try_for_each(|one| check_reserved(call, one, &of))
+}
+
+/// Whether a caller who acts for a project may set this.
+pub(crate) fn check_reserved(call: &Call, one: &Reserved, of: &Belonging) -> Result<(), ApiError> {
+    let path = &one.path;
+    let (action, what) = match one.reason {
+        Reason::Switch => ("baremetal:reserved:switch", "a switch port or VLAN"),
+        Reason::Conductor => (
+            "baremetal:reserved:conductor",
+            "a URL, file or port that the conductor would open",
+        ),
+        Reason::Instance => (CHOOSE_UUID, "a server of Nova"),
+        Reason::Machine => {
+            let text = format!("The machine that {path} names belongs to another node.");
+            return Err(ApiError::conflict(text));
+        }
+    };
+    call.access.check_also(action, || of.clone()).map_err(|_| {
+        let text =
+            format!("Only an operator may change {path}: it names {what} (policy {action}).");
+        ApiError::new(StatusCode::FORBIDDEN, text)
+    })
+}

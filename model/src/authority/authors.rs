@@ -1,0 +1,204 @@
+//! Which project has written the values that name resources of projects.
+//!
+//! The authors are JSON inside the record, which older versions keep and ignore, so they work at
+//! every feature level. Each has a hash of its value. A value that an older version, an inspection
+//! rule or a deployment has replaced therefore has no author, and is used as those versions use it.
+
+use crate::json::Json;
+use crate::machine::Tenant;
+use crate::node::edit::NodeEdit;
+use crate::node::kept::Kept;
+use crate::node::record::NodeRecord;
+use crate::object::{Kind, Object};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The key among the kept fields of a node, and in the body of an object. The API does not show it.
+const AUTHORS: &str = "authors";
+
+const IMAGE: &str = "instance_info/image_source";
+const VOLUME: &str = "volume_id";
+
+/// Keys of `driver_info` that name a network for the ramdisk.
+pub const NETWORK_KEYS: [&str; 5] = [
+    "provisioning_network",
+    "cleaning_network",
+    "inspection_network",
+    "rescuing_network",
+    "servicing_network",
+];
+
+/// Keys of `driver_info` that decide which machine is inspected, and by which program.
+const MACHINE_KEYS: [&str; 6] = [
+    "ipmi_address",
+    "redfish_address",
+    "deploy_kernel",
+    "deploy_ramdisk",
+    "deploy_iso",
+    "kernel_append_params",
+];
+
+/// The key of a registry's login, in `instance_info` and in `driver_info`.
+const PULL_SECRET: &str = "image_pull_secret";
+
+/// The values whose authors are stored, by their paths.
+pub(super) type Values = BTreeMap<String, Value>;
+
+/// The values of a field under these keys.
+fn values_in(field: &str, info: &Json, keys: &[&str]) -> Values {
+    let all = info.to_map().into_iter();
+    all.filter(|(key, _)| keys.contains(&key.as_str()))
+        .map(|(key, value)| (format!("{field}/{key}"), value))
+        .collect()
+}
+
+pub(super) fn node_values(node: &NodeRecord) -> Values {
+    let others = ["cleaning_runbook", PULL_SECRET];
+    let keys = [&NETWORK_KEYS[..], &MACHINE_KEYS, &others].concat();
+    let mut all = values_in("driver_info", &node.driver_info, &keys);
+    let keys = ["image_source", PULL_SECRET];
+    all.extend(values_in("instance_info", &node.instance_info, &keys));
+    all.insert("driver".to_owned(), json!(node.driver));
+    all
+}
+
+/// To move a volume target to another node is to name its volume anew.
+pub(super) fn volume_values(object: &Object) -> Values {
+    if object.kind != Kind::VolumeTarget {
+        return Values::new();
+    }
+    let value = json!([object.body.to_map().get(VOLUME), object.node]);
+    Values::from([(VOLUME.to_owned(), value)])
+}
+
+/// FNV-1a, cut to 16 bits for a secret so that it reveals nothing. It only has to notice a change
+/// that did not pass the API of this version.
+fn hash(path: &str, value: &Value) -> u32 {
+    let hash = value.to_string().bytes().fold(0x811c_9dc5, |hash, byte| {
+        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    });
+    if path.ends_with(PULL_SECRET) {
+        hash >> 16
+    } else {
+        hash
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Author {
+    /// `None`: an operator, or a service such as Nova.
+    project: Option<Box<str>>,
+    hash: u32,
+}
+
+/// The authors of the values of one record, by their paths.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Authors(BTreeMap<String, Author>);
+
+impl Authors {
+    pub(super) fn of_node(node: &NodeRecord) -> Self {
+        let text = node.kept.get(AUTHORS);
+        let found = text.and_then(|text| serde_json::from_str(text).ok());
+        found.unwrap_or_default()
+    }
+
+    pub(super) fn of_object(object: &Object) -> Self {
+        let value = object.body.to_map().remove(AUTHORS);
+        let found = value.and_then(|value| serde_json::from_value(value).ok());
+        found.unwrap_or_default()
+    }
+
+    pub(super) fn into_edit(self) -> NodeEdit {
+        NodeEdit::Keep(Kept::field(AUTHORS, &json!(self)))
+    }
+
+    pub(super) fn store_in(self, object: &mut Object) {
+        let mut body = object.body.to_map();
+        body.insert(AUTHORS.to_owned(), json!(self));
+        object.body = Json::from_map(&body);
+    }
+
+    /// The authors after `caller` has changed the values. Unchanged values keep theirs, so that an
+    /// operator who writes a whole field back does not approve what a project has put there.
+    pub(super) fn after(&self, before: &Values, after: &Values, caller: Option<&str>) -> Self {
+        let author = |(path, value): (&String, &Value)| {
+            let author = if before.get(path) == Some(value) {
+                self.get(after, path)?.clone()
+            } else if caller.is_some() || path == IMAGE || path == VOLUME {
+                Author {
+                    project: caller.map(Into::into),
+                    hash: hash(path, value),
+                }
+            } else {
+                // Other values without an author count as an operator's.
+                return None;
+            };
+            Some((path.clone(), author))
+        };
+        Self(after.iter().filter_map(author).collect())
+    }
+
+    fn get(&self, values: &Values, path: &str) -> Option<&Author> {
+        let (author, value) = (self.0.get(path)?, values.get(path)?);
+        (author.hash == hash(path, value)).then_some(author)
+    }
+}
+
+/// What may be used for this author. A project that has lost the node gives no access to the next.
+fn tenant(node: &NodeRecord, author: &Author) -> Tenant {
+    match &author.project {
+        None => Tenant::default(),
+        project if [&node.owner, &node.lessee].contains(&project) => {
+            Tenant(project.iter().cloned().collect())
+        }
+        Some(_) => Tenant::nobody(),
+    }
+}
+
+/// The rule of the versions that stored no authors.
+fn tenant_without_author(node: &NodeRecord) -> Tenant {
+    Tenant(node.owner.iter().chain(&node.lessee).cloned().collect())
+}
+
+fn author_in(node: &NodeRecord, path: &str) -> Option<Author> {
+    let authors = Authors::of_node(node);
+    authors.0.get(path)?;
+    authors.get(&node_values(node), path).cloned()
+}
+
+/// For whom `instance_info/image_source` is fetched.
+#[must_use]
+pub fn of_image(node: &NodeRecord) -> Tenant {
+    author_in(node, IMAGE).map_or_else(|| tenant_without_author(node), |by| tenant(node, &by))
+}
+
+/// For whom the network or runbook under this key of `driver_info` is used.
+#[must_use]
+pub fn of_driver_info(node: &NodeRecord, key: &str) -> Tenant {
+    let author = author_in(node, &format!("driver_info/{key}"));
+    author.map(|by| tenant(node, &by)).unwrap_or_default()
+}
+
+/// For whom the volume of a volume target is attached.
+#[must_use]
+pub fn of_volume(node: &NodeRecord, target: &Object) -> Tenant {
+    let authors = Authors::of_object(target);
+    let author = authors.get(&volume_values(target), VOLUME);
+    author.map_or_else(|| tenant_without_author(node), |by| tenant(node, by))
+}
+
+/// Whether `image_pull_secret` of `field` may be sent to the registry that `image_source` names. A
+/// project could name a server of its own, so it gets only the secret that it has written.
+#[must_use]
+pub fn may_send_pull_secret(node: &NodeRecord, field: &str) -> bool {
+    let project = |path: &str| author_in(node, path)?.project;
+    project(IMAGE).is_none_or(|by| project(&format!("{field}/{PULL_SECRET}")) == Some(by))
+}
+
+/// Whether a project has chosen the BMC or the ramdisk, and so what an inspection reports.
+#[must_use]
+pub fn project_controls_inspection(node: &NodeRecord) -> bool {
+    let mut keys = MACHINE_KEYS.iter();
+    keys.any(|key| author_in(node, &format!("driver_info/{key}")).is_some())
+}

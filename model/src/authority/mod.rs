@@ -1,0 +1,90 @@
+//! With whose authority baton uses what a record names (docs/explanation/threat-model.md).
+//!
+//! baton's own logins reach the resources of all projects, so a value in a record must not grant
+//! more than the caller had who wrote it. There are two cases:
+//!
+//! - Images, volumes, Neutron networks and runbooks belong to projects. [`authors`] stores the
+//!   project that named one. It is checked at each use, whoever starts the work.
+//! - VLANs, switch ports, files on a conductor and the like belong to no project. [`reserved`]
+//!   finds them in a change, and the API refuses it unless the policy allows it.
+
+pub mod authors;
+pub mod reserved;
+
+use crate::command::Command;
+use crate::node::record::NodeRecord;
+use crate::object::{Object, ObjectCommand};
+use crate::state::ClusterState;
+use authors::{Authors, node_values, volume_values};
+use reserved::Reserved;
+
+/// The node that a command creates or edits, before and after it.
+fn nodes<'a>(
+    state: &'a ClusterState,
+    command: &Command,
+) -> Option<(Option<&'a NodeRecord>, NodeRecord)> {
+    match command {
+        Command::NodeCreate(new) => Some((None, NodeRecord::clone(new))),
+        Command::NodeEdit(edit) => {
+            let old = state.node(edit.node)?;
+            let mut new = NodeRecord::clone(old);
+            for one in &edit.edits {
+                one.clone().apply(&mut new);
+            }
+            Some((Some(old), new))
+        }
+        _ => None,
+    }
+}
+
+/// The object that a command creates or replaces, before and after it.
+fn objects<'a, 'b>(
+    state: &'a ClusterState,
+    command: &'b mut Command,
+) -> Option<(Option<&'a Object>, &'b mut Object)> {
+    match command {
+        Command::Object(
+            ObjectCommand::Create(new) | ObjectCommand::Replace { object: new, .. },
+        ) => {
+            let old = state.objects().get(new.kind, new.id);
+            Some((old.map(|old| &**old), new))
+        }
+        _ => None,
+    }
+}
+
+/// Notes `caller` as the author of what a command sets, and returns what it sets that is reserved
+/// for operators. `caller` is a project, or `None` for a caller who may change all nodes.
+///
+/// The command must be refused if its record is no longer the one in `state`.
+#[must_use]
+pub fn attribute(
+    state: &ClusterState,
+    command: &mut Command,
+    caller: Option<&str>,
+) -> Vec<Reserved> {
+    if let Some((old, new)) = nodes(state, command) {
+        let stored = Authors::of_node(&new);
+        let before = old.map(node_values).unwrap_or_default();
+        let authors = stored.after(&before, &node_values(&new), caller);
+        match command {
+            _ if authors == stored => {}
+            Command::NodeCreate(record) => authors.into_edit().apply(record),
+            Command::NodeEdit(edit) => edit.edits.push(authors.into_edit()),
+            _ => {}
+        }
+        let found = caller.map(|project| reserved::in_node(state, old, &new, project));
+        return found.unwrap_or_default();
+    }
+    let Some((old, new)) = objects(state, command) else {
+        return Vec::new();
+    };
+    let values = volume_values(new);
+    if !values.is_empty() {
+        let before = old.map(volume_values).unwrap_or_default();
+        let authors = Authors::of_object(new).after(&before, &values, caller);
+        authors.store_in(new);
+    }
+    let found = caller.map(|_| reserved::in_object(state, old, new));
+    found.unwrap_or_default()
+}

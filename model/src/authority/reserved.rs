@@ -1,0 +1,145 @@
+//! What only operators may name, because no service can say which project may use it.
+
+use super::authors::NETWORK_KEYS;
+use crate::hardware::{bmc_target, glance_id};
+use crate::node::record::NodeRecord;
+use crate::object::{Kind, Object};
+use crate::pool::MachineKey;
+use crate::state::ClusterState;
+use serde_json::Value;
+
+/// Why a value is reserved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// It names a switch port or a VLAN.
+    Switch,
+    /// It names a file or port of the conductor, or a URL whose content the machine gets as it is.
+    Conductor,
+    /// It names a server of Nova, which gets the power events of the machine.
+    Instance,
+    /// It names the BMC or a MAC address of another project's machine.
+    Machine,
+}
+
+/// A reserved value that a change sets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reserved {
+    /// Its path in the record.
+    pub path: String,
+    /// Why it is reserved.
+    pub reason: Reason,
+}
+
+impl Reserved {
+    fn new(path: impl Into<String>, reason: Reason) -> Self {
+        let path = path.into();
+        Self { path, reason }
+    }
+}
+
+/// Keys of `driver_info` that name files which the conductor fetches for the machine.
+const BOOT_FILE_KEYS: [&str; 6] = [
+    "deploy_kernel",
+    "deploy_ramdisk",
+    "deploy_iso",
+    "rescue_kernel",
+    "rescue_ramdisk",
+    "rescue_iso",
+];
+
+fn driver_info_reason(key: &str, value: &Value) -> Option<Reason> {
+    let text = value.as_str().unwrap_or_default().trim();
+    if value.is_null() || value == "" {
+        None
+    } else if key == "idle_network" || NETWORK_KEYS.contains(&key) && text.contains('/') {
+        // Every VLAN setting has a slash. The network interface may change later, so it does not count.
+        Some(Reason::Switch)
+    } else {
+        let is_fetched = BOOT_FILE_KEYS.contains(&key) && glance_id(text).is_none();
+        (is_fetched || key == "ipmi_terminal_port").then_some(Reason::Conductor)
+    }
+}
+
+fn in_driver_info(old: &NodeRecord, new: &NodeRecord) -> Vec<Reserved> {
+    let before = old.driver_info.to_map();
+    let all = new.driver_info.to_map().into_iter();
+    all.filter(|(key, value)| before.get(key) != Some(value))
+        .filter_map(|(key, value)| {
+            let reason = driver_info_reason(&key, &value)?;
+            Some(Reserved::new(format!("driver_info/{key}"), reason))
+        })
+        .collect()
+}
+
+/// Whether a value is a `file:` URL.
+#[must_use]
+pub fn is_file_url(value: &Value) -> bool {
+    let parts = value
+        .as_str()
+        .and_then(|text| text.trim().split_once("://"));
+    parts.is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))
+}
+
+fn machine(node: &NodeRecord) -> Option<MachineKey> {
+    MachineKey::of(node.id, &bmc_target(node).ok()?)
+}
+
+/// What `project` sets of a node.
+pub(super) fn in_node(
+    state: &ClusterState,
+    old: Option<&NodeRecord>,
+    new: &NodeRecord,
+    project: &str,
+) -> Vec<Reserved> {
+    let blank = NodeRecord::default();
+    let old = old.unwrap_or(&blank);
+    let mut found = in_driver_info(old, new);
+    let [before, image] = [old, new].map(|node| node.instance_info.to_map().remove("image_source"));
+    if image != before && image.as_ref().is_some_and(is_file_url) {
+        found.push(Reserved::new(
+            "instance_info/image_source",
+            Reason::Conductor,
+        ));
+    }
+    if new.instance_uuid.is_some() && new.instance_uuid != old.instance_uuid {
+        found.push(Reserved::new("instance_uuid", Reason::Instance));
+    }
+    // Of two nodes with one BMC, the older one controls the machine.
+    let other = machine(new)
+        .filter(|key| machine(old) != Some(*key))
+        .and_then(|key| state.rival(key, new.id));
+    if other.is_some_and(|other| other.owner.as_deref() != Some(project)) {
+        found.push(Reserved::new("driver_info", Reason::Machine));
+    }
+    found
+}
+
+/// What a project sets of a port or port group.
+pub(super) fn in_object(state: &ClusterState, old: Option<&Object>, new: &Object) -> Vec<Reserved> {
+    let other_kind = match new.kind {
+        Kind::Port => Kind::Portgroup,
+        Kind::Portgroup => Kind::Port,
+        _ => return Vec::new(),
+    };
+    let is_moved = old.is_some_and(|old| old.node != new.node);
+    let before = Value::Object(old.map(|old| old.body.to_map()).unwrap_or_default());
+    let after = Value::Object(new.body.to_map());
+    let mut found = Vec::new();
+    // A switch port that no record names any more would stay in its VLAN.
+    let links = [&before, &after].map(|body| &body["local_link_connection"]);
+    if (is_moved || links[0] != links[1]) && links.iter().any(|link| !link["port_id"].is_null()) {
+        found.push(Reserved::new("local_link_connection", Reason::Switch));
+    }
+    let [had, vlans] = [&before, &after].map(|body| &body["extra"]["switchport"]);
+    if new.kind == Kind::Port && (is_moved || had != vlans) && !vlans.is_null() {
+        found.push(Reserved::new("extra/switchport", Reason::Switch));
+    }
+    // Addresses are unique within a kind only.
+    let address = after["address"].as_str();
+    let address = address.filter(|_| is_moved || before["address"] != after["address"]);
+    let holder = address.and_then(|address| state.objects().by_address(other_kind, address));
+    if holder.is_some_and(|holder| holder.node != new.node) {
+        found.push(Reserved::new("address", Reason::Machine));
+    }
+    found
+}
