@@ -97,9 +97,10 @@ impl Router {
             NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) | NodeRequest::Inspect => true,
             // Waiting work releases its lock for them.
             NodeRequest::Provision { .. } => record.waits_with_lock(),
-            NodeRequest::Power { .. } | NodeRequest::Command(_) | NodeRequest::Connect(_) => {
-                record.lock_against_edits(state.level()).is_none()
-            }
+            NodeRequest::Power { .. }
+            | NodeRequest::PacedPower(_)
+            | NodeRequest::Command(_)
+            | NodeRequest::Connect(_) => record.lock_against_edits(state.level()).is_none(),
             _ => false,
         };
         let intent = record.intent.as_ref().filter(|_| concerns_work);

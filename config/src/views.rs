@@ -8,8 +8,9 @@ use crate::sections::{
     CinderSection, CleaningStepSource, GlanceSection, Login, LogsBackend, NeutronSection,
     SwiftSection,
 };
+use baton_model::corrections::Limit;
 use baton_model::hardware::{Enabled, Provided, Slot};
-use baton_model::node::core::{BootTries, Knobs, Limits, RandomDelay, WaitLimits};
+use baton_model::node::core::{BootTries, Knobs, Limits, RandomDelay, Safeguards, WaitLimits};
 use baton_model::node::steps::CleaningRunbooks;
 use baton_model::outbox::OutboxSettings;
 use baton_model::pool::{BlockPrefix, PoolSettings};
@@ -62,6 +63,16 @@ impl Config {
             sync_interval: conductor.sync_power_state_interval,
             sync_retries_max: conductor.power_state_sync_max_retries,
             force: conductor.force_power_state_during_sync,
+            safeguards: Safeguards {
+                limit: conductor.power_sync_brake.then(|| Limit {
+                    max: conductor.power_corrections_max,
+                    window_ms: u64::try_from(conductor.power_corrections_window.as_millis())
+                        .unwrap_or(u64::MAX),
+                }),
+                start_interval: conductor.power_on_interval_ms,
+                paces_requests: conductor.pace_api_power_on,
+                starts_after_outage: conductor.power_on_after_outage,
+            },
             health: conductor.enable_health_monitoring,
             sensor_interval: (sensors.send_sensor_data && sensors.enable_for_nodes)
                 .then_some(sensors.interval),

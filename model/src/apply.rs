@@ -7,6 +7,7 @@ use crate::command::{
     Reply, Session, by,
 };
 use crate::console;
+use crate::hardware::PowerDriver;
 use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, Position, Revision, WallMs,
 };
@@ -15,7 +16,8 @@ use crate::node::cleanup;
 use crate::node::early_end::{Cause, Environment, end_early};
 use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable, clip};
 use crate::node::flash_guard;
-use crate::node::intent::Intent;
+use crate::node::held::Held;
+use crate::node::intent::{Intent, IntentKind};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Takeover, Verb};
 use crate::node::ramdisk;
@@ -76,6 +78,7 @@ pub fn apply(
 
 mod bios_registry;
 mod conductors;
+mod corrections;
 mod events;
 
 struct Entry<'a> {
@@ -122,6 +125,7 @@ impl Entry<'_> {
             }
             Command::NodeDiscover(found) => self.discover(*found),
             Command::NodeReport((node, collected)) => self.put_report(node, collected),
+            Command::Corrections(command) => Ok(self.decide_corrections(command)),
             #[cfg(feature = "next-version")]
             Command::NextVersion(text) => {
                 self.state.set_next_version(text);
@@ -195,7 +199,10 @@ impl Entry<'_> {
         }
         let level = self.state.level();
         let is_flag = |edit: &NodeEdit| match edit {
-            NodeEdit::Maintenance { .. } | NodeEdit::Pin(_) | NodeEdit::TokenGiven => true,
+            NodeEdit::Maintenance { .. }
+            | NodeEdit::Pin(_)
+            | NodeEdit::Rack(_)
+            | NodeEdit::TokenGiven => true,
             // A console is needed most while a boot hangs.
             NodeEdit::ConsoleEnabled(_) => level >= 2,
             _ => false,
@@ -315,6 +322,9 @@ impl Entry<'_> {
         let mut port_edits = Vec::new();
         let mut registry = None;
         let forgets_instance = changes.contains(&NodeChange::ForgetInstance);
+        let is_counted =
+            |change: &NodeChange| matches!(change, NodeChange::Correct(one) if one.limit.is_some());
+        let is_counted = changes.iter().any(is_counted);
         let next_intent = record.next_intent;
         for change in changes {
             match change {
@@ -331,6 +341,9 @@ impl Entry<'_> {
         }
         // Nothing is refused any more, so the state may change.
         record.updated_at = Some(self.at);
+        if is_counted && record.queued.is_some() {
+            self.count_correction(record.id);
+        }
         for (kind, body) in findings {
             self.put_findings(record.id, kind, &body);
         }
@@ -390,6 +403,13 @@ impl Entry<'_> {
                         epoch: record.epoch,
                     });
                 }
+                if matches!(
+                    intent.kind,
+                    IntentKind::Power { .. } | IntentKind::Provision { .. }
+                ) {
+                    record.cancel_queued();
+                }
+                record.supersede_hold(&intent.kind);
                 intent.id = record.next_intent;
                 intent.holder = session.conductor;
                 intent.incarnation = session.incarnation;
@@ -550,6 +570,17 @@ impl Entry<'_> {
             }
             NodeChange::LogAlarm(alarm) => record.log_alarm = Some(alarm),
             NodeChange::Unfinished(left) => record.unfinished = left,
+            NodeChange::Correct(correction) => {
+                if let Some(change) = self.correct(record, correction) {
+                    self.change(record, session, change, events)?;
+                }
+            }
+            NodeChange::Hold(held) => record.held = Some(held),
+            NodeChange::Queue(Some(mut queued)) => {
+                queued.serial = self.position.serial();
+                record.enqueue(queued);
+            }
+            NodeChange::Queue(None) => record.cancel_queued(),
             NodeChange::UsesJobs => {}
             NodeChange::Fenced => record.unfenced = None,
             NodeChange::Asked { id, alone } => {
@@ -586,6 +617,8 @@ impl Entry<'_> {
         }
         if let Some(old) = old {
             record.revision = record.revision.next();
+            record.update_hold(old);
+            record.update_queued(old);
             if old.login_refused.is_some() && record.login_refused.is_none() {
                 record.login_reason = self.position.index;
             }
@@ -709,6 +742,9 @@ pub fn illegal(record: &NodeRecord, verb: Verb) -> Refused {
 /// Makes the node of a backup one of a new cluster. Nobody knows what has happened since the backup, so its work is not continued,
 /// and the machine's power state is read instead of being set to the old one.
 pub fn leave_backup(node: &mut NodeRecord) {
+    let held = Held::after_restore(node).filter(|_| PowerDriver::of(node).has_bmc());
+    node.held = held.map(Box::new).or_else(|| node.held.take());
+    node.queued = None;
     let state = node.provision_state;
     if state.at_takeover() != Takeover::Keep {
         let error = format!(

@@ -5,6 +5,7 @@
 
 pub use crate::ids::Session;
 
+use crate::corrections::{Correction, CorrectionsCommand};
 use crate::ids::{
     ConductorId, Epoch, IntentId, LogIndex, NodeId, RequestId, Revision, StartCount, WallMs,
 };
@@ -14,9 +15,11 @@ use crate::level::NEXT;
 use crate::level::Since;
 use crate::machine::{BiosRegistry, BootMode, FoundPort, LogAlarm};
 use crate::node::edit::{NodeEdit, Refused};
+use crate::node::held::Held;
 use crate::node::intent::{BmcWrite, Intent, IntentKind};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
+use crate::node::queued::Queued;
 use crate::node::record::{Fault, NodeRecord, RefusedLogin};
 use crate::node::steps::Flow;
 use crate::node::unfinished::{self, Unfinished};
@@ -101,6 +104,9 @@ pub enum Command {
     /// What the collectors of the agent have found in the machine of this node. Ignored unless an inspection waits for it.
     #[serde(serialize_with = "Since::<2>::variant")]
     NodeReport((NodeId, Json)),
+    /// An operator holds, resumes or drops power corrections.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Corrections(CorrectionsCommand),
     /// Stands for a command of the next version.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -130,6 +136,7 @@ impl Command {
             Self::RaiseLevel(_) => "raise-level",
             Self::NodeDiscover(_) => "node-discover",
             Self::NodeReport(_) => "node-report",
+            Self::Corrections(_) => "corrections",
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => "next-version",
         }
@@ -364,6 +371,15 @@ pub enum NodeChange {
     /// Replace what interrupted work has left to do.
     #[serde(serialize_with = "Since::<3>::variant")]
     Unfinished(Unfinished),
+    /// Queue a correction of the power state, unless the cluster holds it.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Correct(Correction),
+    /// Set or replace the hold of the node.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Hold(Box<Held>),
+    /// Queue a power change in place of the queued one, or cancel that.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Queue(Option<Queued>),
 }
 
 impl Unfinished {

@@ -10,6 +10,7 @@ pub mod boot_times;
 pub mod causes;
 pub mod command;
 pub mod console;
+pub mod corrections;
 pub mod driver;
 pub mod env;
 pub mod error_code;

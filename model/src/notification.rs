@@ -186,7 +186,7 @@ impl Found {
             Command::NodeEdit(edit) => {
                 let action = match edit.edits[..] {
                     // No payload shows these.
-                    [NodeEdit::Pin(_) | NodeEdit::TokenGiven] => return,
+                    [NodeEdit::Pin(_) | NodeEdit::Rack(_) | NodeEdit::TokenGiven] => return,
                     [NodeEdit::Maintenance { .. }] => Action::MaintenanceSet,
                     _ => Action::Update,
                 };

@@ -1,10 +1,14 @@
 //! The replicated state: what every conductor knows.
 
+mod power_index;
+
 use crate::command::{ProposalId, Reply, Session};
+use crate::corrections::Corrections;
 use crate::hardware;
 use crate::ids::{ConductorId, NodeId, WallMs};
 #[cfg(feature = "next-version")]
-use crate::level::{NEXT, Since};
+use crate::level::NEXT;
+use crate::level::Since;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object, Objects};
@@ -12,6 +16,7 @@ pub use crate::outbox::OutboxEvent;
 use crate::ownership::owner_of;
 pub use crate::ownership::{ConductorRecord, ConductorStatus, Conductors};
 use crate::pool::MachineKey;
+use power_index::PowerIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -51,6 +56,8 @@ pub enum Change {
     Drained,
     /// The feature level was raised.
     Level,
+    /// The hold on corrections, or the list of recent ones, has changed.
+    Corrections,
     /// Stands for a kind of record of the next version.
     #[cfg(feature = "next-version")]
     NextVersion,
@@ -73,6 +80,9 @@ pub enum Stored {
     Drained(Drained),
     /// The feature level, once it is above the first.
     Level(u32),
+    /// What the cluster remembers of power corrections.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Corrections(Corrections),
     /// Stands for a kind of record of the next version.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -93,6 +103,7 @@ impl Stored {
             Self::Object(object) => Change::Object(object.kind, object.id),
             Self::Drained(_) => Change::Drained,
             Self::Level(_) => Change::Level,
+            Self::Corrections(_) => Change::Corrections,
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => Change::NextVersion,
         }
@@ -109,6 +120,7 @@ pub struct ClusterState {
     objects: Objects,
     drained: Drained,
     level: Option<u32>,
+    corrections: Corrections,
     #[cfg(feature = "next-version")]
     next_version: Option<Box<str>>,
     // Derived from `nodes`; rebuilt on restore.
@@ -121,6 +133,7 @@ pub struct ClusterState {
     by_machine: BTreeSet<(MachineKey, NodeId)>,
     /// Parent and child.
     by_parent: BTreeSet<(NodeId, NodeId)>,
+    power: PowerIndex,
 }
 
 impl ClusterState {
@@ -210,6 +223,16 @@ impl ClusterState {
     #[must_use]
     pub fn level(&self) -> u32 {
         self.level.unwrap_or(crate::level::FIRST)
+    }
+
+    /// The operator's hold on power corrections, and the recent ones.
+    #[must_use]
+    pub const fn corrections(&self) -> &Corrections {
+        &self.corrections
+    }
+
+    pub(crate) const fn corrections_mut(&mut self) -> &mut Corrections {
+        &mut self.corrections
     }
 
     /// Everything that is no node.
@@ -353,6 +376,8 @@ impl ClusterState {
                 (!self.drained.is_empty()).then(|| Stored::Drained(self.drained.clone()))
             }
             Change::Level => self.level.map(Stored::Level),
+            Change::Corrections => (self.corrections != Corrections::default())
+                .then(|| Stored::Corrections(self.corrections.clone())),
             #[cfg(feature = "next-version")]
             Change::NextVersion => self.next_version.clone().map(Stored::NextVersion),
         }
@@ -375,6 +400,7 @@ impl ClusterState {
             .chain(objects)
             .chain(self.stored(Change::Drained))
             .chain(self.stored(Change::Level))
+            .chain(self.stored(Change::Corrections))
             .chain({
                 #[cfg(feature = "next-version")]
                 let next = self.stored(Change::NextVersion);
@@ -397,6 +423,7 @@ impl ClusterState {
                 Stored::Object(object) => state.put_object(object),
                 Stored::Drained(drained) => state.drained = drained,
                 Stored::Level(level) => state.level = Some(level),
+                Stored::Corrections(corrections) => state.corrections = corrections,
                 #[cfg(feature = "next-version")]
                 Stored::NextVersion(text) => state.next_version = Some(text),
             }
@@ -433,6 +460,7 @@ impl ClusterState {
             self.by_parent.insert((parent, node.id));
         }
         self.by_serial.insert(node.serial, node.id);
+        self.power.insert(&node);
         *self.by_state.entry(node.provision_state).or_default() += 1;
         self.nodes.insert(node.id, node);
     }
@@ -460,6 +488,7 @@ impl ClusterState {
                 self.by_parent.remove(&(parent, id));
             }
             self.by_serial.remove(&old.serial);
+            self.power.remove(&old);
             if let Some(count) = self.by_state.get_mut(&old.provision_state) {
                 *count -= 1;
                 if *count == 0 {
@@ -530,6 +559,9 @@ fn is_found_alike(old: &NodeRecord, new: &NodeRecord) -> bool {
         && old.name == new.name
         && old.instance_uuid == new.instance_uuid
         && old.parent_node == new.parent_node
+        && [old, new]
+            .iter()
+            .all(|node| node.held.is_none() && node.queued.is_none())
         && is_same_machine(old, new)
 }
 

@@ -332,6 +332,12 @@ impl NodeActor {
                     "the machine is not in its recorded power state; switching it to the recorded state"
                 );
             }
+            Note::Held { expected, reason } => {
+                tracing::warn!(
+                    event = "power_correction_held", %node, %expected, reason = reason.as_str(),
+                    "the machine is not in its expected power state; waiting for an operator, see `baton corrections`"
+                );
+            }
             Note::Recorded { actual, recorded } => {
                 tracing::warn!(
                     event = "power_state_recorded", %node, %actual, %recorded,

@@ -172,6 +172,7 @@ fn context<'a>(
         has_children,
         relative_flashes: relative_flashes(&state, record),
         parent: Parent::of(&state, record),
+        turn: state.turn_of(record),
         now: shared.env.clock.now(),
         wall: shared.env.clock.wall(),
         lease_until: shared.lease.until(),

@@ -309,7 +309,7 @@ pub(crate) fn edited(node: &NodeRecord, edits: Vec<NodeEdit>) -> Option<Change> 
 /// asks later why a machine went on or off finds the answer even if this conductor dies meanwhile.
 fn note(call: &Call, node: NodeId, request: &NodeRequest) {
     let asked: &dyn Display = match request {
-        NodeRequest::Power { request, .. } => request,
+        NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => request,
         NodeRequest::Provision { verb, .. } => verb,
         NodeRequest::Command(BmcCommand::Power(PowerAction::Nmi)) => &"inject nmi",
         _ => return,

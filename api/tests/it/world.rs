@@ -229,7 +229,7 @@ impl NodeGateway for Owner {
             match request {
                 NodeRequest::Ask(call) => Ok(NodeAnswer::Machine(Box::new(told(&call)))),
                 NodeRequest::Command(_) => Ok(NodeAnswer::Accepted),
-                NodeRequest::Power { request, .. } => {
+                NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => {
                     self.cluster.act(
                         node,
                         vec![NodeChange::Power {

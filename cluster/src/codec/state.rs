@@ -90,8 +90,9 @@ pub fn record_key(change: Change) -> Vec<u8> {
         }
         Change::Drained => key.push(6),
         Change::Level => key.push(7),
+        Change::Corrections => key.push(8),
         #[cfg(feature = "next-version")]
-        Change::NextVersion => key.push(8),
+        Change::NextVersion => key.push(9),
         Change::Object(kind, id) => {
             key.push(5);
             key.push(kind_byte(kind));

@@ -1,7 +1,7 @@
 //! `[conductor]`: power sync, power actions, locks, time limits, cleaning, history.
 
 use crate::option::choice::choice;
-use crate::option::kinds::{Group, Interval, Seconds};
+use crate::option::kinds::{Group, Interval, Millis, Seconds};
 use crate::option::raw::Nothing;
 use crate::option::section::section;
 use baton_model::machine::BootMode;
@@ -62,6 +62,24 @@ section! {
     /// What to do if the machine's power state differs from the recorded one. true: restore the
     /// recorded power state. false: record the state of the machine.
     force_power_state_during_sync: bool = true, live;
+    /// Whether power sync stops when many machines differ, paces its starts, leaves machines with a
+    /// hardware fault off, and remembers which machines ran before an outage. false: correct each
+    /// machine at once, as Ironic does.
+    power_sync_brake: bool = true, live, ours;
+    /// Machines that power sync corrects in the whole cluster within `power_corrections_window`.
+    /// Further ones wait for an operator.
+    power_corrections_max: u32 = 5, live, ours, max(1000);
+    /// The time within which corrections count for `power_corrections_max`. It should span several
+    /// times `sync_power_state_interval`, in which the differences of one event are found.
+    power_corrections_window: Seconds = 600, live, ours;
+    /// Time between two starts in one rack, across all conductors. It applies to power sync and to
+    /// bulk actions. Power-off is never delayed.
+    power_on_interval_ms: Millis = 500, live, ours, range(10, 60_000);
+    /// Whether single API requests to power on or reboot wait for `power_on_interval_ms` too.
+    pace_api_power_on: bool = false, live, ours;
+    /// Whether machines that ran before their BMCs stopped responding, and are found off afterwards,
+    /// are started without an operator, however many they are.
+    power_on_after_outage: bool = false, live, ours;
     /// Interval at which baton tries to read a node with the fault `power failure` again.
     power_failure_recovery_interval: Interval = 300, live;
     /// Age of the last successful power state read after which the node counts as stale and baton raises an alarm. 0: three

@@ -130,7 +130,8 @@ impl Entry<'_> {
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
         // Older versions do not write these.
         if rows.is_empty() && self.state.level() >= 2 {
-            let enforced = history::enforced(old, new, host, self.at, serial);
+            let enforced = history::held(old, new, host, self.at, serial)
+                .or_else(|| history::enforced(old, new, host, self.at, serial));
             rows.extend(enforced.or_else(|| history::health(old, new, host, self.at, serial)));
             let serial = serial.saturating_add(rows.len() as u64);
             rows.extend(history::log_alarm(old, new, host, self.at, serial));

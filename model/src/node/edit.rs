@@ -6,6 +6,7 @@ use super::ramdisk::Ramdisk;
 use super::record::{Interfaces, NodeRecord};
 use crate::ids::NodeId;
 use crate::json::Json;
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 use uuid::Uuid;
@@ -51,6 +52,9 @@ pub enum NodeEdit {
     Pin(Option<Box<str>>),
     /// The deploy agent of the present boot has got its token.
     TokenGiven,
+    /// Admin endpoint only.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Rack(Option<Box<str>>),
 }
 
 /// Why an edit or request is refused: an HTTP status and Ironic's text.
@@ -273,6 +277,7 @@ impl NodeEdit {
             Self::SecureBoot(v) => node.secure_boot = v,
             Self::Keep(v) => node.kept.update(v),
             Self::Pin(v) => node.pin = v,
+            Self::Rack(v) => node.rack_name = v,
             Self::TokenGiven => {
                 if let Some(ramdisk) = Ramdisk::of(node) {
                     node.driver_internal_info = ramdisk.after_lookup(node);

@@ -1,9 +1,11 @@
 //! What goes into the node core and what comes out of it: context, inputs, effects, notes.
 
 use super::early_end::Environment;
+use super::held::HoldReason;
 use super::knobs::Knobs;
 use super::power::{PowerCause, PowerRequest, PowerState};
 use super::provision::{ProvisionState, Verb};
+use super::queued::Turn;
 use super::ramdisk::Chance;
 use super::record::NodeRecord;
 use super::relatives::{Parent, Relatives};
@@ -40,6 +42,8 @@ pub struct Context<'a> {
     pub relative_flashes: bool,
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
+    /// The turn of its queued power change.
+    pub turn: Option<Turn>,
     /// How long machines like this one usually take until their deploy agent calls, if that is known.
     pub usual_boot: Option<Duration>,
     /// The objects that the work at hand reads: the [inputs](crate::inspection::report::inputs) of an inspection, the runbook of
@@ -255,6 +259,10 @@ pub enum Note {
         attempt: u32,
         attempts_max: u32,
         error: Box<str>,
+    },
+    Held {
+        expected: PowerState,
+        reason: HoldReason,
     },
     Forcing {
         actual: PowerState,

@@ -1,6 +1,7 @@
 //! The options that decisions about a node obey.
 
 use super::steps::CleaningRunbooks;
+use crate::corrections::Limit;
 use crate::hardware::Provided;
 use crate::inspection::options::InspectionOptions;
 use std::collections::BTreeMap;
@@ -15,6 +16,8 @@ pub struct Knobs {
     pub sync_retries_max: u32,
     /// `force_power_state_during_sync`
     pub force: bool,
+    /// What keeps power sync from switching many machines, or broken ones.
+    pub safeguards: Safeguards,
     /// `enable_health_monitoring`
     pub health: bool,
     /// `[sensor_data]interval`; `None` if sensors are read only when somebody looks.
@@ -58,6 +61,34 @@ pub struct Knobs {
     pub clean_priorities: BTreeMap<Box<str>, u32>,
     /// `automated_cleaning_step_source` and the runbooks; `None` if the steps of the drivers clean.
     pub cleaning_runbooks: Option<CleaningRunbooks>,
+}
+
+/// The limits of power sync; see `[conductor]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Safeguards {
+    /// `power_corrections_max` and `power_corrections_window`. `None` without `power_sync_brake`:
+    /// then every machine is corrected at once, as in Ironic.
+    pub limit: Option<Limit>,
+    /// `power_on_interval_ms`
+    pub start_interval: Duration,
+    /// `pace_api_power_on`
+    pub paces_requests: bool,
+    /// `power_on_after_outage`
+    pub starts_after_outage: bool,
+}
+
+impl Default for Safeguards {
+    fn default() -> Self {
+        Self {
+            limit: Some(Limit {
+                max: 5,
+                window_ms: 600_000,
+            }),
+            start_interval: Duration::from_millis(500),
+            paces_requests: false,
+            starts_after_outage: false,
+        }
+    }
 }
 
 /// A delay between two bounds, the shorter ones likelier: Ironic's `[fake]*_delay`, a triangle with its top at the start.
@@ -164,6 +195,7 @@ impl Default for Knobs {
             sync_interval: Some(Duration::from_secs(120)),
             sync_retries_max: 3,
             force: true,
+            safeguards: Safeguards::default(),
             health: true,
             sensor_interval: None,
             sensors_of_undeployed: false,

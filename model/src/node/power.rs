@@ -29,6 +29,15 @@ impl PowerState {
         }
     }
 
+    /// The state of a machine that differs from this one.
+    #[must_use]
+    pub const fn opposite(self) -> Self {
+        match self {
+            Self::On => Self::Off,
+            Self::Off | Self::Error => Self::On,
+        }
+    }
+
     /// The settled state that a reading stands for; `None` for transitional and unknown readings.
     #[must_use]
     pub const fn from_reading(reading: PowerReading) -> Option<Self> {

@@ -1,9 +1,11 @@
 //! The replicated record of a node: Ironic's fields, and the few of our own that ownership and locking need.
 
+use super::held::Held;
 use super::intent::{BmcWrite, Intent, IntentKind};
 use super::kept::Kept;
 use super::power::{PowerCause, PowerState};
 use super::provision::ProvisionState;
+use super::queued::Queued;
 use super::unfinished::Unfinished;
 use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, RequestId, Revision, WallMs,
@@ -165,6 +167,15 @@ pub struct NodeRecord {
     /// What interrupted work has left to do.
     #[serde(default, with = "Since::<3>")]
     pub unfinished: Unfinished,
+    /// The rack that an operator has set; see [`Self::rack`].
+    #[serde(default, with = "Since::<3>")]
+    pub rack_name: Option<Box<str>>,
+    /// The power state that baton expects and does not restore by itself.
+    #[serde(default, with = "Since::<3>")]
+    pub held: Option<Box<Held>>,
+    /// The power change that waits for its turn.
+    #[serde(default, with = "Since::<3>")]
+    pub queued: Option<Box<Queued>>,
 
     /// `name`
     pub name: Option<Box<str>>,

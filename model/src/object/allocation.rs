@@ -75,6 +75,7 @@ impl Wish {
             && node.instance_uuid.is_none()
             && node.power_state.is_some()
             && !node.maintenance
+            && node.held.is_none()
             && node.intent.is_none()
             && node.resource_class == self.resource_class
             && self

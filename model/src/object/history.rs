@@ -82,6 +82,27 @@ pub(crate) fn enforced(
     Some(row(old, new, host, at, serial, "INFO", &event))
 }
 
+/// What is left when power sync leaves a machine as it is, or a fault keeps it from a start.
+pub(crate) fn held(
+    old: &NodeRecord,
+    new: &NodeRecord,
+    host: &str,
+    at: WallMs,
+    serial: u64,
+) -> Option<Object> {
+    let held = new.awaiting_decision().filter(|_| old.held != new.held)?;
+    let mut event = format!(
+        "The state of the machine is \"{}\" instead of \"{}\". Power sync does not correct it, because {}.",
+        show(new.power_state),
+        held.expected,
+        held.reason.explanation()
+    );
+    if let Some(fault) = &held.fault {
+        event.push_str(&format!(" Fault: {fault}."));
+    }
+    Some(row(old, new, host, at, serial, "INFO", &event))
+}
+
 /// What is left when the health of a machine turns bad, changes, or is good again.
 pub(crate) fn health(
     old: &NodeRecord,

@@ -53,6 +53,10 @@ pub enum NodeRequest {
     /// Use the serial console; waits for no lock.
     #[serde(serialize_with = "Since::<2>::variant")]
     Console(ConsoleRequest),
+    /// An operator's power request and its timeout in seconds, as part of a bulk action: a start or
+    /// reboot is queued, and waits for its turn in the rack.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    PacedPower((PowerRequest, Option<u32>)),
 }
 
 /// The owner's answer to a request.

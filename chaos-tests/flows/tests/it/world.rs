@@ -93,6 +93,7 @@ fn context(knobs: &Knobs, now: Mono, level: u32, chance: u64) -> Context<'_> {
         other_holds: false,
         has_children: false,
         relative_flashes: false,
+        turn: None,
         parent: None,
         usual_boot: None,
         written: &[],

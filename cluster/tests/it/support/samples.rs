@@ -380,6 +380,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
             | Command::EventsRelease(_)
             | Command::RaiseLevel(_)
             | Command::NodeReport(_)
+            | Command::Corrections(_)
             | Command::NodeDiscover(_) => command.name(),
             #[cfg(feature = "next-version")]
             Command::NextVersion(_) => command.name(),
@@ -494,6 +495,7 @@ pub(crate) fn records() -> Vec<(&'static str, Stored)> {
             Stored::Reply(_) => "reply",
             Stored::Object(_) => "object",
             Stored::Level(_) => "level",
+            Stored::Corrections(_) => "corrections",
             #[cfg(feature = "next-version")]
             Stored::NextVersion(_) => "next-version",
         };

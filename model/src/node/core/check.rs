@@ -6,6 +6,7 @@
 use super::ask;
 use crate::apply::illegal;
 use crate::node::edit::Refused;
+use crate::node::hold_rules;
 use crate::node::power::{Caller, PowerRequest};
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
@@ -37,7 +38,10 @@ pub fn check_request(
             caller: Caller::Relative,
             ..
         } if node.maintenance => return Err(parent_in_maintenance(node.id)),
-        NodeRequest::Power { .. } | NodeRequest::Command(_) | NodeRequest::Connect(_) => {}
+        NodeRequest::Power { .. }
+        | NodeRequest::PacedPower(_)
+        | NodeRequest::Command(_)
+        | NodeRequest::Connect(_) => {}
     }
     match work::of_request(node, request) {
         Some((_, work)) => work.check(node, rules),
@@ -51,6 +55,7 @@ fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     if !verb.is_for_users(state) || state.after(verb).is_none() {
         return Err(illegal(node, verb));
     }
+    hold_rules::check_verb(node, verb)?;
     if !matches!(verb, Verb::Manage | Verb::Adopt) {
         safety::check_not_writing(node, None)?;
     }

@@ -9,10 +9,11 @@ use crate::hardware::PowerDriver;
 use crate::ids::Ticket;
 use crate::machine::{
     Answer, BmcCommand, BmcError, Call, Health, LogPart, Sensor, SensorCounts, SensorDigest,
-    SensorPart, SensorReport,
+    SensorKind, SensorPart, SensorReport,
 };
 use crate::node::edit::NodeEdit;
 use crate::node::event_log::EventLog;
+use crate::node::held::CRITICAL_HEALTH;
 use crate::node::kept::Kept;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
@@ -178,6 +179,26 @@ impl NodeCore {
         if let Some(sensing) = &mut self.sensing {
             sensing.is_refused = false;
         }
+    }
+
+    /// The known fault that forbids power sync to start the machine. A BMC that reports critical
+    /// health does not say which part has failed, so that counts too.
+    pub(super) fn start_fault(&self) -> Option<Box<str>> {
+        /// Parts of the words with which BMCs log faults of cooling and power.
+        const WORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
+        let sensor = self.sensors().iter().find(|sensor| {
+            sensor.health == Some(Health::Critical)
+                && !matches!(sensor.kind, SensorKind::Disk | SensorKind::Memory)
+        });
+        let alarm = self.record.log_alarm.as_ref().filter(|alarm| {
+            let text = alarm.text.to_lowercase();
+            alarm.is_open && WORDS.iter().any(|word| text.contains(word))
+        });
+        let is_critical = self.health.max(self.record.health()) == Some(Health::Critical);
+        sensor
+            .map(|sensor| format!("the sensor {} is critical", sensor.name).into())
+            .or_else(|| alarm.map(|alarm| format!("the BMC has logged: {}", alarm.text).into()))
+            .or_else(|| is_critical.then(|| CRITICAL_HEALTH.into()))
     }
 
     /// The change that brings `health` up to the last read. Only power sync asks, so a part that flaps causes one write per interval.

@@ -50,6 +50,10 @@ impl NodeCore {
         if let Some(source) = self.record.power_source.filter(|_| from != to) {
             let cause = source.cause;
             out.push(Effect::Note(Note::PowerChanged { from, to, cause }));
+            if let Some(held) = self.record.awaiting_decision() {
+                let (expected, reason) = (held.expected, held.reason);
+                out.push(Effect::Note(Note::Held { expected, reason }));
+            }
         }
     }
 

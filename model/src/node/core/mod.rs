@@ -10,6 +10,7 @@ mod ask;
 mod bios_registry;
 mod check;
 mod clean_up;
+mod correct;
 mod health;
 mod lock;
 mod login;
@@ -18,6 +19,7 @@ mod requests;
 mod suspend;
 mod sync;
 mod takeover;
+mod turn;
 mod vendor;
 mod waiting;
 
@@ -25,11 +27,12 @@ mod waiting;
 mod tests;
 
 pub use super::interface::{Asker, Context, Effect, Input, Note, ReadError};
-pub use super::knobs::{BootTries, Knobs, Limits, RandomDelay, WaitLimits};
+pub use super::knobs::{BootTries, Knobs, Limits, RandomDelay, Safeguards, WaitLimits};
 pub use super::work::{Rules, can_be_handed_over};
 pub use check::check_request;
 
 use super::boot;
+use super::held::HoldReason;
 use super::intent::IntentKind;
 use super::power::PowerState;
 use super::provision::{ProvisionState, Verb};
@@ -136,6 +139,12 @@ pub struct NodeCore {
     contact: Contact,
     /// When the schedule wants to look at the node next.
     due: Mono,
+    /// A random time at which a read was, or would have been, due. All later ones keep its phase.
+    anchor: Mono,
+    /// Since when its queued start is the first of its rack.
+    first_since: Option<Mono>,
+    /// Whether the BMC did not respond to the last read of power sync.
+    was_unreachable: bool,
     /// Before this nothing new is begun: the log or the pool had no room.
     hold_until: Mono,
     clean_up: clean_up::Schedule,
@@ -188,22 +197,32 @@ pub enum FirstRead {
 /// not ask in the same millisecond.
 const SOON: Duration = Duration::from_millis(100);
 
+fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+}
+
 impl NodeCore {
     /// A core for a node that this conductor owns from now on. `draw` chooses the moment of the first read.
     #[must_use]
     pub fn new(record: Arc<NodeRecord>, context: Context<'_>, first: FirstRead, draw: u64) -> Self {
         let interval = Self::interval_of(&record, context.knobs);
-        let within = match first {
-            FirstRead::WithinInterval => interval,
-            FirstRead::Soon => interval.min(SOON),
-        };
-        let millis = u64::try_from(within.as_millis()).unwrap_or(u64::MAX).max(1);
+        let drawn =
+            |within: Duration| Mono(context.now.0.saturating_add(draw % millis(within).max(1)));
+        // A node from a backup cannot be used before its first read.
+        let is_urgent = first == FirstRead::Soon || record.is_held_for(HoldReason::Restore);
         let maker = Maker::of(&record, context.now);
         Self {
             record,
             phase: Phase::Idle,
             contact: Contact::default(),
-            due: Mono(context.now.0.saturating_add(draw % millis)),
+            due: drawn(if is_urgent {
+                interval.min(SOON)
+            } else {
+                interval
+            }),
+            anchor: drawn(interval),
+            first_since: None,
+            was_unreachable: false,
             hold_until: Mono(0),
             clean_up: clean_up::Schedule::new(context.now),
             lock_wanted: context.now,
@@ -266,6 +285,7 @@ impl NodeCore {
                 self.on_request(context, asker, id, request, &mut out);
             }
         }
+        self.note_turn(context);
         self.look(context, &mut out);
         self.timeline.note(context.wall, &out);
         let sensors_due = self.sense(context, &mut out);
@@ -279,7 +299,6 @@ impl NodeCore {
     /// What only the owner knows, for operators.
     #[must_use]
     pub fn live(&self, now: Mono) -> NodeLive {
-        let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         NodeLive {
             confirmed_at: self.confirmed.map(|(_, wall)| wall),
             confirmed_age_ms: self.confirmed.map(|(at, _)| millis(now.since(at))),
@@ -297,7 +316,10 @@ impl NodeCore {
 
     fn waiting_for(&self, now: Mono) -> Option<Box<str>> {
         match &self.phase {
-            Phase::Idle => None,
+            Phase::Idle => {
+                let rack = self.record.queued.as_ref()?.rack.as_ref()?;
+                Some(format!("its turn among the starts in rack {rack}").into())
+            }
             Phase::Reading {
                 why: Why::Recovery, ..
             } => Some("the BMC to respond again (power fault recovery)".into()),
@@ -495,18 +517,12 @@ impl NodeCore {
         wanted.unwrap_or(IDLE)
     }
 
-    /// The regular next due time: one interval after the last one, or after now when that is already past, so that a
-    /// slow BMC never gathers a backlog of its own reads. Never more than one interval from now, however much work has
-    /// ended since the last read.
+    /// The next time in the node's own phase, at most one interval from now. Whatever happens to many
+    /// nodes at once, such as a takeover or a bulk action, their reads stay spread over the interval.
     fn next_due(&self, context: Context<'_>) -> Mono {
-        let interval = Self::interval_of(&self.record, context.knobs);
-        let latest = context.now + interval;
-        let regular = self.due + interval;
-        if regular > context.now {
-            regular.min(latest)
-        } else {
-            latest
-        }
+        let interval = millis(Self::interval_of(&self.record, context.knobs)).max(1);
+        let past = (context.now.0 % interval + interval - self.anchor.0 % interval) % interval;
+        Mono(context.now.0.saturating_add(interval - past))
     }
 
     // --- Record -----------------------------------------------------------------------------------
@@ -574,13 +590,17 @@ impl NodeCore {
             self.phase,
             Phase::Idle | Phase::Reading { .. } | Phase::Confirming { .. }
         );
-        if is_free && (reconfigured || may_log_in) {
+        if let (Phase::Reading { ticket, .. }, Some(_)) = (&self.phase, &self.record.queued) {
+            // A read must not hold up the queue of the rack.
+            self.contact.leave(*ticket);
+        }
+        if is_free && (reconfigured || may_log_in || self.record.queued.is_some()) {
             self.rest(context.now);
         }
         let schedule_changed = sync::needs_recovery(&old) != sync::needs_recovery(&self.record)
             || old.maintenance != self.record.maintenance;
         if schedule_changed && matches!(self.phase, Phase::Idle) {
-            let soonest = context.now + Self::interval_of(&self.record, context.knobs);
+            let soonest = self.next_due(context);
             self.due = if self.record.maintenance {
                 soonest
             } else {
@@ -668,6 +688,7 @@ impl NodeCore {
         }
         if self.left_over(context, out)
             || self.serve_waiting(context, out)
+            || self.take_turn(context, out)
             || self.clean_up(context, out)
             || self.end_of_patience(context, out)
             || self.resume(context, out)
@@ -690,6 +711,9 @@ impl NodeCore {
             // after the cluster does, and nothing about the node changes then.
             Phase::Idle if !context.is_owner => context.now + RETRY_AFTER,
             Phase::Idle if self.record.intent.is_some() => context.now + IDLE,
+            Phase::Idle if self.record.queued.is_some() => {
+                self.turn_due(context).unwrap_or(context.now + RETRY_AFTER)
+            }
             Phase::Idle => {
                 let patience = self.patience_ends(context.knobs).map(|(at, _)| at);
                 patience

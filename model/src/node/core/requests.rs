@@ -82,6 +82,7 @@ impl NodeCore {
                 out.push(Effect::Answer { asker, answer });
             }
             NodeRequest::Power { .. }
+            | NodeRequest::PacedPower(_)
             | NodeRequest::Provision { .. }
             | NodeRequest::Command(_)
             | NodeRequest::Connect(_) => {
@@ -244,8 +245,8 @@ impl NodeCore {
     fn looks_first(&self, context: Context<'_>, waiting: &Waiting) -> bool {
         let needs_session = matches!(
             waiting.request,
-            NodeRequest::Power { .. } | NodeRequest::Command(_)
-        );
+            NodeRequest::Power { .. } | NodeRequest::PacedPower(_) | NodeRequest::Command(_)
+        ) && self.paced(context, &waiting.request).is_none();
         // A refused login is tried again once the intent says why.
         needs_session
             && PowerDriver::of(&self.record).has_bmc()
@@ -253,7 +254,7 @@ impl NodeCore {
             && self.contact.reading(context.now).is_none()
     }
 
-    fn check(&self, context: Context<'_>, request: &NodeRequest) -> Result<(), Refused> {
+    pub(super) fn check(&self, context: Context<'_>, request: &NodeRequest) -> Result<(), Refused> {
         let rules = Rules {
             allows_unmanaged: context.knobs.inspection.allows_unmanaged,
             parent: context.parent,
@@ -279,7 +280,9 @@ impl NodeCore {
         }
         let mut changes = vec![self.carry_out(context, &id)];
         let mut then = Then::Answer { asker };
-        if let Some((kind, work)) = work::of_request(&self.record, &request) {
+        if let Some(queued) = self.paced(context, &request) {
+            changes.extend([NodeChange::Queue(Some(queued)), NodeChange::LastError(None)]);
+        } else if let Some((kind, work)) = work::of_request(&self.record, &request) {
             changes.extend(self.open_intent(context, kind, &*work, Some(id)));
             then = Then::Start {
                 asker: Some(asker),

@@ -7,6 +7,7 @@ use crate::freshness::Watch;
 use crate::hardware::PowerDriver;
 use crate::machine::{Answer, BmcError, Call, PowerReading};
 use crate::node::early_end::{Cause, end_early};
+use crate::node::held::HoldReason;
 use crate::node::power::{PowerCause, PowerState, show};
 use crate::node::provision::Takeover;
 use crate::node::record::{Fault, NodeRecord};
@@ -57,7 +58,9 @@ impl NodeCore {
             } else {
                 Why::Sync
             };
-            context.knobs.sync_interval.map(|_| (why, Priority::Sync))
+            let is_wanted = context.knobs.sync_interval.is_some()
+                || self.record.is_held_for(HoldReason::Restore);
+            is_wanted.then_some((why, Priority::Sync))
         } else {
             None
         };
@@ -174,7 +177,8 @@ impl NodeCore {
                 self.confirmed = Some((context.now, context.wall));
                 self.failures = 0;
                 out.push(Effect::Note(Note::FirstState { actual }));
-                let changes = vec![self.power(context, Some(actual), PowerCause::Sync)];
+                let mut changes = vec![self.power(context, Some(actual), PowerCause::Sync)];
+                changes.extend(self.after_outage(context, actual));
                 self.propose(Some(self.record.revision), changes, Then::Rest, out);
             }
         }
@@ -183,7 +187,9 @@ impl NodeCore {
     fn agreed(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         self.confirmed = Some((context.now, context.wall));
         self.failures = 0;
+        self.was_unreachable = false;
         let mut changes = Vec::from_iter(self.health_news(context));
+        changes.extend(self.update_fault(context));
         changes.extend(self.log_news(context));
         // Ironic clears any `last_error` here. A failed state keeps the reason for its failure, and nobody could read one
         // that stood for a moment only: a power action often fails, or loses its lock, just before a scheduled read.
@@ -222,19 +228,11 @@ impl NodeCore {
         let can_force = context.knobs.force
             && !self.record.disable_power_off
             && recorded != PowerState::Error
-            && !may_be_late;
+            && !may_be_late
+            // A held machine that changes has returned to its expected state.
+            && self.record.held.is_none();
         if can_force {
-            out.push(Effect::Note(Note::Forcing { actual, recorded }));
-            let (kind, work) = work::forcing(recorded);
-            let purpose = kind.purpose();
-            out.push(Effect::Note(Note::LockWanted { purpose }));
-            self.lock_wanted = context.now;
-            let changes = self.open_intent(context, kind, &*work, None);
-            let then = Then::Start {
-                asker: None,
-                is_awaited: false,
-            };
-            self.propose(revision, changes, then, out);
+            self.correct(context, recorded, out);
         } else {
             out.push(Effect::Note(Note::Recorded { actual, recorded }));
             self.failures = 0;
@@ -258,6 +256,7 @@ impl NodeCore {
             return;
         }
         self.failures = self.failures.saturating_add(1);
+        self.was_unreachable = true;
         let attempts_max = context.knobs.sync_retries_max;
         if self.failures > attempts_max {
             self.fault(context, None, Some(error), out);
@@ -294,7 +293,7 @@ impl NodeCore {
         out.push(Effect::Note(Note::Faulted {
             reason: reason.clone(),
         }));
-        let changes = vec![
+        let mut changes = vec![
             self.power(context, actual, PowerCause::Sync),
             NodeChange::LastError(Some(reason.clone())),
             NodeChange::EnterMaintenance {
@@ -302,16 +301,18 @@ impl NodeCore {
                 reason,
             },
         ];
+        changes.extend(self.remember_running(context).filter(|_| actual.is_none()));
         self.propose(Some(self.record.revision), changes, Then::Rest, out);
     }
 
     fn recovered(&mut self, context: Context<'_>, actual: PowerState, out: &mut Vec<Effect>) {
         self.confirmed = Some((context.now, context.wall));
         out.push(Effect::Note(Note::Recovered { actual }));
-        let changes = vec![
+        let mut changes = vec![
             self.power(context, Some(actual), PowerCause::Recovery),
             NodeChange::LeaveMaintenance(Fault::Power),
         ];
+        changes.extend(self.after_outage(context, actual));
         self.propose(Some(self.record.revision), changes, Then::Rest, out);
     }
 
@@ -319,7 +320,7 @@ impl NodeCore {
     pub(super) fn left_over(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let state = self.record.provision_state;
         let mut changes = Vec::new();
-        if self.record.target_power_state.is_some() {
+        if self.record.target_power_state.is_some() && self.record.queued.is_none() {
             changes.push(NodeChange::TargetPower(None));
             let text = "Pending power operation was aborted due to conductor take over";
             changes.push(NodeChange::LastError(Some(text.into())));

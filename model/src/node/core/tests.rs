@@ -4,6 +4,7 @@ mod asked;
 mod bios;
 mod boot;
 mod connect;
+mod corrections;
 mod credentials;
 mod deployment;
 mod drivers;
@@ -166,6 +167,7 @@ impl World {
             other_holds: false,
             has_children: false,
             relative_flashes: false,
+            turn: None,
             parent: None,
             usual_boot: None,
             written: &[],
@@ -264,6 +266,7 @@ impl World {
             ),
             parent: crate::node::relatives::Parent::of(&self.state, self.record()),
             usual_boot: self.usual_boot,
+            turn: self.state.turn_of(self.record()),
             written: Vec::leak(self.written()),
             knobs: Box::leak(Box::new(self.knobs.clone())),
             host: "one",

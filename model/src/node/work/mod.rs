@@ -35,8 +35,9 @@ use super::edit::Refused;
 use super::intent::{BmcWrite, IntentKind, Rewiring};
 use super::interface::{Context, ReadError};
 use super::knobs::Knobs;
-use super::power::{PowerCause, PowerRequest, PowerState};
+use super::power::{Caller, PowerCause, PowerRequest, PowerState};
 use super::provision::{ProvisionState, Verb};
+use super::queued::Queued;
 use super::record::NodeRecord;
 use super::relatives::{Parent, Relatives};
 use super::steps::Flow;
@@ -185,6 +186,11 @@ pub(super) fn of_request(
             timeout_s: *timeout_s,
             caller: Some(*caller),
         },
+        NodeRequest::PacedPower((request, timeout_s)) => IntentKind::Power {
+            request: *request,
+            timeout_s: *timeout_s,
+            caller: Some(Caller::Operator),
+        },
         NodeRequest::Command(command) => IntentKind::Command(command.clone()),
         NodeRequest::Connect(why) => IntentKind::Connect(why.clone()),
         NodeRequest::Provision { verb, arguments } => {
@@ -206,15 +212,13 @@ pub(super) fn of_request(
     Some((kind, work))
 }
 
-/// The work by which power sync forces the recorded state.
-pub(super) fn forcing(recorded: PowerState) -> (IntentKind, Arc<dyn WorkKind>) {
-    let request = PowerRequest::from(recorded);
-    let kind = IntentKind::Power {
-        request,
-        timeout_s: None,
-        caller: None,
-    };
-    (kind, Arc::new(power::Power::new(request, None, None)))
+/// The work of a power change that has its turn.
+pub(super) fn of_queued(change: &Queued) -> Arc<dyn WorkKind> {
+    Arc::new(power::Power::new(
+        change.request,
+        change.timeout_s,
+        change.caller,
+    ))
 }
 
 /// What the rules for a request depend on besides the node. Whoever does not know it leaves it out: the owner asks again.

@@ -4,10 +4,13 @@ use super::{
     LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, plan,
 };
 use crate::command::NodeChange;
+use crate::corrections::{self, Correction};
 use crate::hardware::{PowerDriver, fake, supported_power_requests};
-use crate::machine::{Answer, BmcCommand, Call, PowerAction};
+use crate::machine::{Answer, BmcCommand, Call, Health, PowerAction, PowerReading};
 use crate::node::boot;
 use crate::node::edit::Refused;
+use crate::node::held::CRITICAL_HEALTH;
+use crate::node::hold_rules;
 use crate::node::intent::BmcWrite;
 use crate::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use crate::node::provision::ProvisionState;
@@ -98,6 +101,26 @@ impl Power {
             changes.extend(boot::after_boot(node).map(NodeChange::InternalInfo));
         }
         Next::Done(changes)
+    }
+
+    /// The finding that holds the node, if a fault has appeared while the correction was queued.
+    fn new_fault(self, view: NodeView<'_>, answer: &Answer) -> Option<Correction> {
+        let (knobs, Answer::Power(read)) = (view.context.knobs, answer) else {
+            return None;
+        };
+        let applies = self.is_by_sync()
+            && self.request == PowerRequest::On
+            && view.context.level >= corrections::LEVEL
+            && knobs.safeguards.limit.is_some()
+            && read.power == PowerReading::Off
+            && read.health == Some(Health::Critical);
+        applies.then(|| Correction {
+            expected: PowerState::On,
+            limit: None,
+            is_paced: true,
+            fault: Some(CRITICAL_HEALTH.into()),
+            notify: knobs.notify,
+        })
     }
 
     /// What a request does to other work on the node.
@@ -198,6 +221,9 @@ impl WorkKind for Power {
             safety::check_power_off(node, request)?;
         }
         safety::check_not_writing(node, self.caller)?;
+        if self.caller == Some(Caller::Compute) {
+            hold_rules::check_compute(node, request)?;
+        }
         plan::plan(node, request, None, None, &Default::default()).map(drop)
     }
 
@@ -250,6 +276,9 @@ impl WorkKind for Power {
         let seen = heard.power();
         if let Some(write) = self.interrupted(view) {
             return Ok(self.after_interruption(view, write, seen));
+        }
+        if let Some(fault) = self.new_fault(view, heard.answer) {
+            return Ok(Next::Done(vec![NodeChange::Correct(fault)]));
         }
         let target = self.request.target();
         if self.request.is_reboot() || seen != Some(target) {
@@ -307,7 +336,7 @@ mod tests {
     use super::*;
     use crate::env::Mono;
     use crate::ids::{ConductorId, Epoch, Incarnation, IntentId, NodeId, WallMs};
-    use crate::machine::{BmcSession, PowerRead, PowerReading};
+    use crate::machine::{BmcSession, PowerRead};
     use crate::node::intent::{Intent, IntentKind};
     use crate::node::interface::Context;
     use crate::node::knobs::Knobs;
@@ -344,6 +373,7 @@ mod tests {
                 other_holds: false,
                 has_children: false,
                 relative_flashes: false,
+                turn: None,
                 parent: None,
                 usual_boot: None,
                 written: &[],

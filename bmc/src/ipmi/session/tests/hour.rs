@@ -185,6 +185,7 @@ fn context(now: Mono, knobs: &Knobs) -> Context<'_> {
         other_holds: false,
         has_children: false,
         relative_flashes: false,
+        turn: None,
         parent: None,
         usual_boot: None,
         written: &[],

@@ -15,7 +15,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 pub(super) struct Hardware {
     /// With the power state.
     pub(super) health: Option<Health>,
-    fan: Option<Health>,
+    pub(super) fan: Option<Health>,
     has_no_end: bool,
     error: Option<ReadError>,
     calls: usize,
@@ -32,7 +32,7 @@ impl Hardware {
         }))
     }
 
-    fn logs(&mut self, text: &str, at: Option<WallMs>) {
+    pub(super) fn logs(&mut self, text: &str, at: Option<WallMs>) {
         let mark = self.entries.len() as u64;
         self.entries.push(LogEntry {
             mark,

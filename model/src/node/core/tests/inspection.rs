@@ -147,6 +147,8 @@ fn a_machine_that_does_not_name_its_instruction_set_is_inspected_all_the_same() 
 #[test]
 fn a_silent_bmc_fails_the_inspection_and_a_refused_login_is_recorded_with_it() {
     let mut world = World::new(redfish);
+    // Power sync, whose reads this BMC accepts, is not due during the inspection.
+    world.advance(Duration::from_secs(2));
     world.silence = Some(refused_login());
     world.inspect();
     assert_eq!(world.state(), ProvisionState::InspectFailed);

@@ -1,0 +1,108 @@
+//! The rules for power corrections: which are carried out, which are held, and what operators decide.
+
+use super::Entry;
+use crate::command::{NodeChange, Reply};
+use crate::corrections::{Correction, Corrections, CorrectionsCommand, Hold};
+use crate::ids::NodeId;
+use crate::node::edit::clip;
+use crate::node::held::{Held, HoldReason};
+use crate::node::power::{PowerCause, PowerState};
+use crate::node::queued::Queued;
+use crate::node::record::NodeRecord;
+use crate::state::Change;
+
+impl Entry<'_> {
+    /// Queues the correction, or holds the node and returns the change that records its state.
+    pub(super) fn correct(
+        &self,
+        record: &mut NodeRecord,
+        correction: Correction,
+    ) -> Option<NodeChange> {
+        let (expected, corrections) = (correction.expected, self.state.corrections());
+        let is_braked = correction.limit.is_some_and(|limit| {
+            self.state.is_braked() || !corrections.allows(record.id, limit, self.at)
+        });
+        let reason = if correction.fault.is_some() {
+            HoldReason::Fault
+        } else if corrections.hold_at(self.at).is_some() {
+            HoldReason::Hold
+        } else if is_braked {
+            HoldReason::Brake
+        } else {
+            self.queue_correction(record, expected, correction.is_paced);
+            return None;
+        };
+        (record.queued, record.target_power_state) = (None, None);
+        let new = || Box::new(Held::new(expected, reason, self.at));
+        record.held.get_or_insert_with(new).fault = correction.fault;
+        Some(NodeChange::Power {
+            state: Some(expected.opposite()),
+            cause: PowerCause::Sync,
+            notify: correction.notify,
+        })
+    }
+
+    fn queue_correction(&self, record: &mut NodeRecord, expected: PowerState, is_paced: bool) {
+        let rack = (is_paced && expected == PowerState::On).then(|| record.rack());
+        record.enqueue(Queued {
+            request: expected.into(),
+            timeout_s: None,
+            caller: None,
+            rack,
+            serial: self.position.serial(),
+        });
+    }
+
+    pub(super) fn count_correction(&mut self, node: NodeId) {
+        let at = self.at;
+        self.corrections().count(node, at);
+    }
+
+    pub(super) fn decide_corrections(&mut self, command: CorrectionsCommand) -> Reply {
+        match command {
+            CorrectionsCommand::Hold { reason, until } => {
+                let hold = Hold {
+                    reason: clip(&reason),
+                    since: self.at,
+                    until,
+                    serial: self.position.serial(),
+                };
+                self.corrections().hold = Some(hold);
+            }
+            CorrectionsCommand::EndHold => self.corrections().hold = None,
+            CorrectionsCommand::Resume(nodes) => self.decide_nodes(nodes, |entry, record| {
+                if let Some(held) = record.held.as_ref().filter(|_| record.can_resume()) {
+                    entry.queue_correction(record, held.expected, true);
+                }
+            }),
+            CorrectionsCommand::Accept(nodes) => {
+                self.decide_nodes(nodes, |_, record| record.accept_power_state());
+            }
+        }
+        self.done()
+    }
+
+    fn decide_nodes(&mut self, nodes: Vec<NodeId>, decide: impl Fn(&Self, &mut NodeRecord)) {
+        let was_braked = self.state.is_braked();
+        for node in nodes {
+            let Some(old) = self.state.node(node) else {
+                continue;
+            };
+            let mut record = NodeRecord::clone(old);
+            decide(self, &mut record);
+            if record != **old {
+                record.updated_at = Some(self.at);
+                self.put(record);
+            }
+        }
+        // The operator has seen what engaged the brake, so it does not count against the next machine.
+        if was_braked && !self.state.is_braked() {
+            self.corrections().recent.clear();
+        }
+    }
+
+    fn corrections(&mut self) -> &mut Corrections {
+        self.touch(Change::Corrections);
+        self.state.corrections_mut()
+    }
+}

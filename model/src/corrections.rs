@@ -1,0 +1,109 @@
+//! The cluster's brake on power corrections, and the operator's hold.
+//!
+//! A correction switches a machine back to its recorded power state. Each one is decided by `apply`,
+//! which sees those of all conductors in one order.
+
+use crate::ids::{NodeId, WallMs};
+use crate::node::power::PowerState;
+use serde::{Deserialize, Serialize};
+
+/// The feature level that adds all of this. Below it, each machine is corrected alone and at once.
+pub const LEVEL: u32 = 3;
+
+/// Most nodes in one [`CorrectionsCommand`]: applying it takes about a millisecond.
+pub const NODES_MAX: usize = 256;
+
+/// The highest [`Limit::max`], and the corrections that are remembered: 24 KiB in one record.
+pub const RECENT_MAX: usize = 1000;
+
+/// What the cluster remembers of corrections.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Corrections {
+    /// The operator's last hold, which may have expired; see [`Self::hold_at`].
+    pub hold: Option<Hold>,
+    /// The nodes that were corrected last, the oldest first.
+    pub recent: Vec<(NodeId, WallMs)>,
+}
+
+/// An operator's order to correct nothing.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Hold {
+    /// Why, in the operator's words.
+    pub reason: Box<str>,
+    /// Since when.
+    pub since: WallMs,
+    /// When it ends by itself.
+    pub until: Option<WallMs>,
+    /// Its place in the log. It stops the corrections that were queued before.
+    pub serial: u64,
+}
+
+/// How many machines are corrected before the brake engages.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Limit {
+    /// This many.
+    pub max: u32,
+    /// Within this time.
+    pub window_ms: u64,
+}
+
+/// A conductor's finding that a machine has to be corrected. `apply` queues the correction, or
+/// records the state of the machine and holds the node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Correction {
+    /// The state to restore; the machine has the other one.
+    pub expected: PowerState,
+    /// `None` if the brake does not apply.
+    pub limit: Option<Limit>,
+    /// Whether a start waits for its turn in the rack.
+    pub is_paced: bool,
+    /// The hardware fault that forbids a start.
+    pub fault: Option<Box<str>>,
+    /// Whether Nova gets an event if the state of the machine is recorded.
+    pub notify: bool,
+}
+
+/// An operator's decision about corrections.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum CorrectionsCommand {
+    /// Correct nothing from now on.
+    Hold {
+        /// Why.
+        reason: Box<str>,
+        /// When the hold ends by itself.
+        until: Option<WallMs>,
+    },
+    /// Correct new differences again. Nodes that are held stay held.
+    EndHold,
+    /// Switch these machines to their expected state; see `NodeRecord::can_resume`.
+    Resume(Vec<NodeId>),
+    /// Keep the state that these machines have.
+    Accept(Vec<NodeId>),
+}
+
+impl Corrections {
+    /// The operator's hold, if it is in force at this time.
+    #[must_use]
+    pub fn hold_at(&self, now: WallMs) -> Option<&Hold> {
+        let hold = self.hold.as_ref();
+        hold.filter(|hold| hold.until.is_none_or(|until| now < until))
+    }
+
+    /// Whether one more correction of this node stays within the limit.
+    pub(crate) fn allows(&self, node: NodeId, limit: Limit, at: WallMs) -> bool {
+        let counts = |(other, when): &&(NodeId, WallMs)| {
+            *other != node && at.0.abs_diff(when.0) < limit.window_ms
+        };
+        self.recent.iter().filter(counts).count() < limit.max as usize
+    }
+
+    /// Entries leave by number and not by age, so a conductor with a wrong clock cannot erase those
+    /// of the others.
+    pub(crate) fn count(&mut self, node: NodeId, at: WallMs) {
+        self.recent.retain(|(other, _)| *other != node);
+        self.recent.push((node, at));
+        if self.recent.len() > RECENT_MAX {
+            self.recent.remove(0);
+        }
+    }
+}

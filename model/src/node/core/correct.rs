@@ -1,0 +1,94 @@
+//! What power sync proposes for a machine that differs from its record, or may have lost its power.
+
+use super::{Context, Effect, NodeCore, Then};
+use crate::command::NodeChange;
+use crate::corrections::{self, Correction, Limit};
+use crate::node::held::{Held, HoldReason};
+use crate::node::power::PowerState;
+use crate::node::queued::Queued;
+
+impl NodeCore {
+    /// Two reads have found the machine in the other state. The cluster decides what follows.
+    pub(super) fn correct(
+        &mut self,
+        context: Context<'_>,
+        expected: PowerState,
+        out: &mut Vec<Effect>,
+    ) {
+        if context.level < corrections::LEVEL {
+            let change = Queued {
+                request: expected.into(),
+                timeout_s: None,
+                caller: None,
+                rack: None,
+                serial: 0,
+            };
+            return self.switch(context, &change, out);
+        }
+        let safeguards = context.knobs.safeguards;
+        let is_outage = std::mem::take(&mut self.was_unreachable) && expected == PowerState::On;
+        let limit = safeguards
+            .limit
+            .filter(|_| !(is_outage && safeguards.starts_after_outage));
+        let change = self.correction(context, expected, limit);
+        self.propose(Some(self.record.revision), vec![change], Then::Rest, out);
+    }
+
+    pub(super) fn correction(
+        &self,
+        context: Context<'_>,
+        expected: PowerState,
+        limit: Option<Limit>,
+    ) -> NodeChange {
+        NodeChange::Correct(Correction {
+            expected,
+            limit,
+            is_paced: context.knobs.safeguards.limit.is_some(),
+            fault: self.fault_against(context, expected),
+            notify: context.knobs.notify,
+        })
+    }
+
+    fn fault_against(&self, context: Context<'_>, expected: PowerState) -> Option<Box<str>> {
+        let applies = expected == PowerState::On && context.knobs.safeguards.limit.is_some();
+        applies.then(|| self.start_fault()).flatten()
+    }
+
+    /// The change that brings the fault of a held machine up to the last read.
+    pub(super) fn update_fault(&self, context: Context<'_>) -> Option<NodeChange> {
+        let held = self.record.held.as_deref()?;
+        let fault = self.fault_against(context, held.expected);
+        (fault != held.fault).then(|| {
+            NodeChange::Hold(Box::new(Held {
+                fault,
+                ..held.clone()
+            }))
+        })
+    }
+
+    /// A power fault erases the recorded state. This change remembers that the machine ran.
+    pub(super) fn remember_running(&self, context: Context<'_>) -> Option<NodeChange> {
+        let applies = context.level >= corrections::LEVEL
+            && context.knobs.safeguards.limit.is_some()
+            && self.record.power_state == Some(PowerState::On)
+            && self.record.held.is_none();
+        let held = Held::new(PowerState::On, HoldReason::Outage, context.wall);
+        applies.then(|| NodeChange::Hold(Box::new(held)))
+    }
+
+    /// What follows from the first read after a power fault.
+    pub(super) fn after_outage(
+        &self,
+        context: Context<'_>,
+        actual: PowerState,
+    ) -> Option<NodeChange> {
+        let starts = actual == PowerState::Off
+            && context.knobs.safeguards.starts_after_outage
+            && self.record.is_held_for(HoldReason::Outage);
+        if starts {
+            Some(self.correction(context, PowerState::On, None))
+        } else {
+            self.update_fault(context)
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Queues a start, waits for its turn in the rack, and begins it; see [`crate::node::queued`].
+
+use super::{Context, Effect, NodeCore, Note, Then};
+use crate::command::NodeChange;
+use crate::corrections;
+use crate::env::Mono;
+use crate::hardware::PowerDriver;
+use crate::node::power::{Caller, PowerState};
+use crate::node::queued::{Queued, Turn};
+use crate::node::work;
+use crate::port::node::NodeRequest;
+
+/// The second in a queue looks this many times per interval whether it is first, which slows the
+/// queue by a twentieth on average.
+const LOOKS_PER_INTERVAL: u32 = 10;
+
+impl NodeCore {
+    /// The queue entry for a request that has to wait for its turn.
+    pub(super) fn paced(&self, context: Context<'_>, request: &NodeRequest) -> Option<Queued> {
+        let node = &self.record;
+        let (request, timeout_s, caller) = match *request {
+            NodeRequest::PacedPower((request, timeout_s)) => (request, timeout_s, Caller::Operator),
+            NodeRequest::Power {
+                request,
+                timeout_s,
+                caller,
+            } if context.knobs.safeguards.paces_requests => (request, timeout_s, caller),
+            _ => return None,
+        };
+        let is_paced = context.level >= corrections::LEVEL
+            && request.target() == PowerState::On
+            && PowerDriver::of(node).has_bmc()
+            // A child has waited for its turn already.
+            && caller != Caller::Relative
+            // Waiting work takes its lock again as soon as the request has been served.
+            && !node.provision_state.is_waiting();
+        is_paced.then(|| Queued {
+            request,
+            timeout_s,
+            caller: Some(caller),
+            rack: Some(node.rack()),
+            serial: 0,
+        })
+    }
+
+    /// Notes since when the node is first in its queue.
+    pub(super) fn note_turn(&mut self, context: Context<'_>) {
+        let since = self.first_since.unwrap_or(context.now);
+        self.first_since = (context.turn == Some(Turn::Behind(0))).then_some(since);
+    }
+
+    /// When the queued change may begin, or its turn is looked at again.
+    pub(super) fn turn_due(&self, context: Context<'_>) -> Option<Mono> {
+        let queued = self.record.queued.as_ref()?;
+        let interval = context.knobs.safeguards.start_interval;
+        Some(match context.turn? {
+            Turn::Behind(0) if queued.rack.is_some() => self.first_since? + interval,
+            Turn::Behind(0) | Turn::Held => context.now,
+            Turn::Behind(1) => context.now + interval / LOOKS_PER_INTERVAL,
+            Turn::Behind(ahead) => context.now + interval * (ahead - 1),
+        })
+    }
+
+    /// Begins the queued change if it is due; false if there is none. Power sync pauses while one
+    /// waits, so that a slow BMC does not hold up the queue.
+    pub(super) fn take_turn(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        let Some(queued) = self.record.queued.as_deref().cloned() else {
+            return false;
+        };
+        if self.turn_due(context).is_none_or(|due| due > context.now) {
+            return true;
+        }
+        let (expect, expected) = (Some(self.record.revision), queued.request.target());
+        if context.turn == Some(Turn::Held) {
+            let change = self.correction(context, expected, None);
+            self.propose(expect, vec![change], Then::Rest, out);
+            return true;
+        }
+        if let Some(caller) = queued.caller {
+            let request = NodeRequest::Power {
+                request: queued.request,
+                timeout_s: queued.timeout_s,
+                caller,
+            };
+            if let Err(refused) = self.check(context, &request) {
+                let error = NodeChange::LastError(Some(refused.text));
+                self.propose(
+                    expect,
+                    vec![NodeChange::Queue(None), error],
+                    Then::Rest,
+                    out,
+                );
+                return true;
+            }
+        }
+        self.switch(context, &queued, out);
+        true
+    }
+
+    /// Takes the lock for a power change whose caller does not wait.
+    pub(super) fn switch(&mut self, context: Context<'_>, change: &Queued, out: &mut Vec<Effect>) {
+        let is_correction = change.caller.is_none();
+        if is_correction {
+            let recorded = change.request.target();
+            let actual = recorded.opposite();
+            out.push(Effect::Note(Note::Forcing { actual, recorded }));
+        }
+        let kind = change.work();
+        let purpose = kind.purpose();
+        out.push(Effect::Note(Note::LockWanted { purpose }));
+        self.lock_wanted = context.now;
+        let changes = self.open_intent(context, kind, &*work::of_queued(change), None);
+        let then = Then::Start {
+            asker: None,
+            is_awaited: !is_correction,
+        };
+        self.propose(Some(self.record.revision), changes, then, out);
+    }
+}

@@ -1,0 +1,86 @@
+//! A machine that is not in the power state that baton expects, and that baton does not switch.
+//!
+//! The record of such a node has the true power state, so users and Nova see the truth, and
+//! [`Held`] remembers the former one until an operator resumes the correction or accepts the state.
+
+use super::power::PowerState;
+use crate::ids::WallMs;
+use serde::{Deserialize, Serialize};
+
+/// See the module.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Held {
+    /// The state that a correction would restore.
+    pub expected: PowerState,
+    /// Why the machine was not corrected.
+    pub reason: HoldReason,
+    /// Since when.
+    pub since: WallMs,
+    /// The hardware fault that keeps power sync from starting the machine, while it lasts.
+    pub fault: Option<Box<str>>,
+}
+
+/// Why a machine was not corrected.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum HoldReason {
+    /// Too many machines differed within a short time.
+    Brake,
+    /// An operator holds all corrections.
+    Hold,
+    /// Its BMC reported a hardware fault.
+    Fault,
+    /// It was on before its BMC stopped responding.
+    Outage,
+    /// It was free in the backup that the cluster was restored from, and may be in use now.
+    Restore,
+}
+
+impl HoldReason {
+    /// All of them.
+    pub const ALL: [Self; 5] = [
+        Self::Brake,
+        Self::Hold,
+        Self::Fault,
+        Self::Outage,
+        Self::Restore,
+    ];
+
+    /// Its word in the admin API, selectors and metrics.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Brake => "brake",
+            Self::Hold => "hold",
+            Self::Fault => "fault",
+            Self::Outage => "outage",
+            Self::Restore => "restore",
+        }
+    }
+
+    /// The reason as a clause, after "because".
+    #[must_use]
+    pub const fn explanation(self) -> &'static str {
+        match self {
+            Self::Brake => "too many machines changed their power state within a short time",
+            Self::Hold => "an operator holds all power corrections",
+            Self::Fault => "its BMC reported a hardware fault",
+            Self::Outage => "its BMC was unreachable, as in a power outage",
+            Self::Restore => "the cluster was restored from a backup",
+        }
+    }
+}
+
+/// The fault of a machine whose BMC does not say which part has failed.
+pub(super) const CRITICAL_HEALTH: &str = "the BMC reports critical health";
+
+impl Held {
+    /// A hold without a hardware fault.
+    pub(crate) const fn new(expected: PowerState, reason: HoldReason, since: WallMs) -> Self {
+        Self {
+            expected,
+            reason,
+            since,
+            fault: None,
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! When a node is [`Held`], what it refuses meanwhile, and what ends the hold.
+
+use super::edit::Refused;
+use super::held::{Held, HoldReason};
+use super::intent::IntentKind;
+use super::power::{Caller, PowerRequest, PowerState, show};
+use super::provision::{ProvisionState, Verb};
+use super::record::NodeRecord;
+
+/// Nova, Metal3 and allocations all pass over a node in maintenance.
+const RESTORE_MAINTENANCE: &str = "The power state of this free machine differs from the backup that \
+    the cluster was restored from, so it may be in use. Check it. If it is free, run \
+    `baton corrections accept`; if not, adopt it first.";
+
+impl Held {
+    /// The hold of a node that comes from a backup. It ends if the first read finds the same state.
+    pub(crate) fn after_restore(node: &NodeRecord) -> Option<Self> {
+        let is_free = matches!(
+            node.provision_state,
+            ProvisionState::Available | ProvisionState::Manageable
+        );
+        let expected = node.power_state.filter(|state| *state != PowerState::Error);
+        let since = node.updated_at.unwrap_or(node.created_at);
+        let expected = expected.unwrap_or(PowerState::Off);
+        (is_free && !node.is_held_for(HoldReason::Restore))
+            .then(|| Self::new(expected, HoldReason::Restore, since))
+    }
+}
+
+impl NodeRecord {
+    /// The hold of the node, if an operator has to decide about it now: the machine is known to
+    /// differ, no correction is under way, and nobody has taken the node into maintenance.
+    #[must_use]
+    pub fn awaiting_decision(&self) -> Option<&Held> {
+        let differs = self.power_state.is_some() && self.target_power_state.is_none();
+        let is_open = differs && !self.maintenance || self.is_held_for(HoldReason::Restore);
+        self.held.as_deref().filter(|_| is_open)
+    }
+
+    /// Whether a resume would switch the machine.
+    #[must_use]
+    pub fn can_resume(&self) -> bool {
+        self.awaiting_decision()
+            .is_some_and(|held| held.fault.is_none() && held.reason != HoldReason::Restore)
+    }
+
+    pub(crate) fn is_held_for(&self, reason: HoldReason) -> bool {
+        self.held.as_ref().is_some_and(|held| held.reason == reason)
+    }
+
+    /// Ends the hold, and keeps the state of the machine.
+    pub(crate) fn accept_power_state(&mut self) {
+        if self.held.take().is_some() && self.queued.as_ref().is_some_and(|q| q.caller.is_none()) {
+            self.cancel_queued();
+        }
+        if self.maintenance_reason.as_deref() == Some(RESTORE_MAINTENANCE) {
+            (self.maintenance, self.maintenance_reason) = (false, None);
+        }
+    }
+
+    /// Ends the hold if work that now takes the lock decides about the power. A request for the
+    /// expected state ends it only by its success.
+    pub(crate) fn supersede_hold(&mut self, work: &IntentKind) {
+        let decides = |held: &Held| match work {
+            IntentKind::Power {
+                request, caller, ..
+            } => *caller == Some(Caller::Operator) && request.target() != held.expected,
+            IntentKind::Provision { .. } => true,
+            IntentKind::Command(_) | IntentKind::Connect(_) => false,
+        };
+        self.held
+            .take_if(|held| held.reason != HoldReason::Restore && decides(held));
+    }
+
+    /// Brings the hold in line with a change of the record. This is a rule of `apply`.
+    pub(crate) fn update_hold(&mut self, old: &Self) {
+        let (Some(held), Some(actual)) = (&self.held, self.power_state) else {
+            return;
+        };
+        let is_restored = held.reason == HoldReason::Restore;
+        if is_restored && self.maintenance {
+            return;
+        }
+        let is_released = is_restored && old.maintenance && old.fault.is_none();
+        if actual == held.expected || is_released {
+            self.held = None;
+        } else if is_restored {
+            self.maintenance = true;
+            self.maintenance_reason = Some(RESTORE_MAINTENANCE.into());
+        }
+    }
+}
+
+/// A machine that may be in use since the backup is neither restarted nor erased.
+pub(super) fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
+    if !node.is_held_for(HoldReason::Restore) || matches!(verb, Verb::Manage | Verb::Adopt) {
+        return Ok(());
+    }
+    let why = match node.power_state {
+        Some(_) => "its power state differs from the backup",
+        None => "its power state has not been read since",
+    };
+    let text = format!(
+        "Node {} may be in use: the cluster was restored from a backup, and {why}. An operator has \
+         to check it, and then run `baton corrections accept`.",
+        node.id
+    );
+    Err(Refused::new(409, text))
+}
+
+/// Nova forces the state that it knows, and cannot be told from a user who asks for it. Only after
+/// an outage may it start a healthy machine.
+pub(super) fn check_compute(node: &NodeRecord, request: PowerRequest) -> Result<(), Refused> {
+    let forbids = |held: &&Held| {
+        request.target() == held.expected
+            && (held.reason != HoldReason::Outage || held.fault.is_some())
+    };
+    let Some(held) = node.awaiting_decision().filter(forbids) else {
+        return Ok(());
+    };
+    let text = format!(
+        "Node {} stays in the state \"{}\" until an operator decides, because {}. See `baton \
+         corrections`.",
+        node.id,
+        show(node.power_state),
+        held.reason.explanation()
+    );
+    Err(Refused::new(409, text))
+}

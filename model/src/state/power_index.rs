@@ -1,0 +1,67 @@
+//! The nodes that wait for a start or engage the brake. Derived from the node records.
+
+use super::ClusterState;
+use crate::ids::NodeId;
+use crate::node::held::HoldReason;
+use crate::node::queued::{AHEAD_MAX, Turn};
+use crate::node::record::NodeRecord;
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// A place in the queue of a rack.
+type Place = (Box<str>, u64, NodeId);
+
+#[derive(Clone, Default, Debug, PartialEq, Eq)]
+pub(super) struct PowerIndex {
+    starts: BTreeSet<Place>,
+    braked: BTreeSet<NodeId>,
+}
+
+/// A node that is locked for other work keeps its serial, and does not block the queue meanwhile.
+fn place_of(node: &NodeRecord) -> Option<Place> {
+    let queued = node.queued.as_ref().filter(|_| !node.is_locked())?;
+    Some((queued.rack.clone()?, queued.serial, node.id))
+}
+
+impl PowerIndex {
+    pub(super) fn insert(&mut self, node: &NodeRecord) {
+        self.starts.extend(place_of(node));
+        if node.is_held_for(HoldReason::Brake) && node.awaiting_decision().is_some() {
+            self.braked.insert(node.id);
+        }
+    }
+
+    pub(super) fn remove(&mut self, node: &NodeRecord) {
+        if let Some(place) = place_of(node) {
+            self.starts.remove(&place);
+        }
+        self.braked.remove(&node.id);
+    }
+}
+
+impl ClusterState {
+    /// Whether the brake is engaged: a node that it has stopped awaits an operator's decision.
+    #[must_use]
+    pub fn is_braked(&self) -> bool {
+        !self.power.braked.is_empty()
+    }
+
+    /// The turn of the node's queued power change; `None` if it has none, or is locked.
+    #[must_use]
+    pub fn turn_of(&self, node: &NodeRecord) -> Option<Turn> {
+        let queued = node.queued.as_ref().filter(|_| !node.is_locked())?;
+        let hold = self.corrections().hold.as_ref();
+        if queued.caller.is_none() && hold.is_some_and(|hold| hold.serial > queued.serial) {
+            return Some(Turn::Held);
+        }
+        let Some(place) = place_of(node) else {
+            return Some(Turn::Behind(0));
+        };
+        let first = (place.0.clone(), 0, NodeId(Uuid::nil()));
+        let ahead = self.power.starts.range(first..place);
+        // A node without a conductor cannot take its turn.
+        let ahead = ahead.filter_map(|(_, _, id)| self.owner(self.node(*id)?));
+        let ahead = ahead.take(AHEAD_MAX).count();
+        Some(Turn::Behind(u32::try_from(ahead).unwrap_or(u32::MAX)))
+    }
+}
