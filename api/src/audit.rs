@@ -9,7 +9,7 @@ use crate::http::out::time;
 use crate::http::request_id;
 use axum::response::Response;
 use baton_model::env::Clock;
-use baton_model::mask::mask_body;
+use baton_model::mask::{Audience, MASK, mask};
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use hyper::Request;
@@ -163,9 +163,9 @@ fn body(bytes: &[u8]) -> Value {
         Err(_) if bytes.is_empty() => return Value::Null,
         Err(_) => return "not JSON".into(),
     };
-    mask_body(&mut value);
+    mask(&mut value, Audience::Reader);
     if let Some(keys) = value.get_mut(KEYSTROKES) {
-        *keys = "******".into();
+        *keys = MASK.into();
     }
     let mut text = value.to_string();
     if let Some((at, _)) = text.char_indices().nth(BODY_CHARS_MAX) {

@@ -34,3 +34,4 @@ pub mod port;
 pub mod secret;
 pub mod session;
 pub mod state;
+pub mod url;

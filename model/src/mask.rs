@@ -1,9 +1,23 @@
-//! Masking of secrets in JSON that leaves baton, as Ironic does it (api-nodes: "Secrets").
+//! Masking of secrets in JSON that leaves baton: responses, error texts, the audit log, lookup and
+//! notifications all use [`mask`].
 
-use serde_json::{Map, Value};
+use crate::json::Json;
+pub use crate::url::MASK;
+use crate::url::replace_urls;
+use serde_json::Value;
 
-/// What a secret looks like to the outside.
-pub const MASK: &str = "******";
+/// Who gets a document. Each audience sees less than the one before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Audience {
+    /// Inspection rules, and the deploy agent in its commands: values of secret keys are masked.
+    Automation,
+    /// A caller who may also write the value: `image_url` is masked too, as in Ironic. Other URLs
+    /// stay, because Metal3 and Ansible compare them with their own.
+    Author,
+    /// Anybody else: also logins and queries of URLs, and settings such as
+    /// `{"name": "AdminPassword", "value": …}`.
+    Reader,
+}
 
 /// A key whose lower-case name contains one of these is secret. Source: oslo.utils `strutils._SANITIZE_KEYS`.
 const SECRET_PARTS: &[&str] = &[
@@ -31,24 +45,43 @@ const SECRET_PARTS: &[&str] = &[
     "token",
 ];
 
-/// Masks every secret in `map`, at any depth. `exact` names further keys that are secret in this object only
-/// (`snmp_auth_key` in `driver_info`, `image_url` in `instance_info`).
-pub fn mask_map(map: &mut Map<String, Value>, exact: &[&str]) {
-    for (key, value) in map.iter_mut() {
-        if is_secret_key(key) || exact.contains(&key.as_str()) {
-            *value = Value::String(MASK.to_owned());
-        } else {
-            mask_value(value, exact);
-        }
-    }
-}
+/// Further secret keys, by their whole name.
+const SECRET_KEYS: [&str; 3] = ["ipmi_hex_kg_key", "snmp_auth_key", "snmp_priv_key"];
 
-fn mask_value(value: &mut Value, exact: &[&str]) {
+/// May have a secret in its path.
+const IMAGE_URL: &str = "image_url";
+
+/// Masks every secret in `value`, at any depth.
+pub fn mask(value: &mut Value, audience: Audience) {
+    let is_secret = |key: &str| {
+        is_secret_key(key) || audience >= Audience::Author && last_segment(key) == IMAGE_URL
+    };
+    let is_named = |name: Option<&Value>| {
+        audience == Audience::Reader && name.and_then(Value::as_str).is_some_and(is_secret)
+    };
     match value {
-        Value::Object(map) => mask_map(map, exact),
-        Value::Array(items) => items.iter_mut().for_each(|item| mask_value(item, exact)),
+        Value::Object(map) => {
+            // A BIOS setting, or an operation of a JSON patch or an inspection rule.
+            let is_value_secret = is_named(map.get("name")) || is_named(map.get("path"));
+            for (key, value) in map {
+                match value {
+                    _ if is_secret(key) || is_value_secret && key == "value" => {
+                        *value = MASK.into()
+                    }
+                    // The arguments of a rule may also be a list: path, value.
+                    Value::Array(args) if key == "args" && is_named(args.first()) => {
+                        args.iter_mut().skip(1).for_each(|arg| *arg = MASK.into());
+                    }
+                    _ => mask(value, audience),
+                }
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| mask(item, audience)),
         Value::String(text) => {
-            if let Some(masked) = mask_text(text) {
+            if audience == Audience::Reader && text.contains("://") {
+                *text = replace_urls(text, |url| url.to_string());
+            }
+            if let Some(masked) = mask_pairs(text) {
                 *text = masked;
             }
         }
@@ -56,20 +89,42 @@ fn mask_value(value: &mut Value, exact: &[&str]) {
     }
 }
 
-/// Masks every secret in the body of a request, also where a JSON patch names it in its `path`.
-pub fn mask_body(body: &mut Value) {
-    if let Value::Array(items) = body {
-        for item in items {
-            if item["path"].as_str().is_some_and(is_secret_key) && item.get("value").is_some() {
-                item["value"] = MASK.into();
-            }
-        }
-    }
-    mask_value(body, &["snmp_auth_key", "snmp_priv_key", "image_url"]);
+/// A stored object with its secrets masked.
+#[must_use]
+pub fn masked(json: &Json, audience: Audience) -> Value {
+    let mut value = Value::Object(json.to_map());
+    mask(&mut value, audience);
+    value
 }
 
-/// One of these is in every text that [`mask_map`] could change: each of [`SECRET_PARTS`] holds one, and `image_url` is
-/// the one exact key that does not.
+/// Puts the secrets of `stored` back wherever `new` has their masked form: a client that reads a
+/// value, changes a part and writes it back does not mean to replace them by [`MASK`].
+pub fn unmask(new: &mut Value, stored: &Value) {
+    fn restore(new: &mut Value, shown: &Value, stored: &Value) {
+        match new {
+            _ if shown == stored => {}
+            _ if *new == *shown => new.clone_from(stored),
+            Value::Object(map) => {
+                for (key, new) in map {
+                    restore(new, &shown[key.as_str()], &stored[key.as_str()]);
+                }
+            }
+            Value::Array(items) => {
+                for (at, new) in items.iter_mut().enumerate() {
+                    restore(new, &shown[at], &stored[at]);
+                }
+            }
+            _ => {}
+        }
+    }
+    for audience in [Audience::Author, Audience::Reader] {
+        let mut shown = stored.clone();
+        mask(&mut shown, audience);
+        restore(new, &shown, stored);
+    }
+}
+
+/// One of these is in every text that [`mask`] could change.
 const STEMS: &[&[u8]] = &[
     b"pass",
     b"token",
@@ -80,6 +135,7 @@ const STEMS: &[&[u8]] = &[
     b"cookie",
     b"cryptokek",
     b"image_url",
+    b"://",
 ];
 
 /// Whether a JSON text could hold something to mask. False positives cost a parse; there are no false negatives. A
@@ -91,7 +147,7 @@ pub fn may_hold_secret(text: &str) -> bool {
         *byte == b'\\'
             || (matches!(
                 byte.to_ascii_lowercase(),
-                b'p' | b't' | b's' | b'k' | b'c' | b'i'
+                b'p' | b't' | b's' | b'k' | b'c' | b'i' | b':'
             ) && STEMS.iter().any(|stem| {
                 bytes
                     .get(at..at.saturating_add(stem.len()))
@@ -100,16 +156,19 @@ pub fn may_hold_secret(text: &str) -> bool {
     })
 }
 
-/// Whether a key names a secret.
+/// Whether a key, or a path such as `/driver_info/ipmi_password`, names a secret.
 #[must_use]
 pub fn is_secret_key(key: &str) -> bool {
     let lower = key.to_ascii_lowercase();
-    SECRET_PARTS.iter().any(|part| lower.contains(part))
+    SECRET_PARTS.iter().any(|part| lower.contains(part)) || SECRET_KEYS.contains(&last_segment(key))
+}
+
+fn last_segment(path: &str) -> &str {
+    path.rsplit(['/', '.']).next().unwrap_or(path)
 }
 
 /// Masks `…password=value` pairs embedded in a text; `None` when there is nothing to mask.
-#[must_use]
-pub fn mask_text(text: &str) -> Option<String> {
+fn mask_pairs(text: &str) -> Option<String> {
     let mut masked = String::new();
     let mut rest = text;
     let mut found = false;
@@ -142,13 +201,59 @@ pub fn mask_text(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
+
+    /// Each secret is a word in upper case.
+    fn document() -> Value {
+        json!({
+            "ipmi_hex_kg_key": "KEY",
+            "image_url": "http://h/PATH",
+            "image_source": "http://u:LOGIN@h/a?sig=QUERY",
+            "settings": [{"name": "boot_mode", "value": "uefi"}, {"name": "setup_password", "value": "BIOS"}],
+            "actions": [
+                {"args": {"path": "/driver_info/snmp_auth_key", "value": "NAMED"}},
+                {"args": ["driver_info.ipmi_password", "LISTED"]},
+            ],
+        })
+    }
+
+    #[test]
+    fn each_audience_sees_less_than_the_one_before() {
+        for (audience, expected) in [
+            (Audience::Automation, "NAMED LISTED LOGIN QUERY PATH BIOS"),
+            (Audience::Author, "NAMED LISTED LOGIN QUERY BIOS"),
+            (Audience::Reader, ""),
+        ] {
+            let mut shown = document();
+            mask(&mut shown, audience);
+            let text = shown.to_string();
+            let words = text.split(|c: char| !c.is_ascii_uppercase());
+            let seen: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+            assert_eq!(seen.join(" "), expected);
+            assert_eq!(shown["settings"][0]["value"], "uefi");
+        }
+    }
+
+    #[test]
+    fn what_is_read_and_written_back_keeps_its_secrets() {
+        for audience in [Audience::Author, Audience::Reader] {
+            let (mut written, mut expected) = (document(), document());
+            mask(&mut written, audience);
+            for value in [&mut written, &mut expected] {
+                value["settings"][0]["value"] = "bios".into();
+                value["ipmi_hex_kg_key"] = "new".into();
+                // A secret is not copied to another place.
+                value["copy"] = "http://******@h/a?******".into();
+            }
+            unmask(&mut written, &document());
+            assert_eq!(written, expected);
+        }
+    }
 
     #[test]
     fn masks_by_key_at_any_depth_and_inside_texts() {
         let text = r#"{"ipmi_password":"x","ipmi_username":"u","deep":[{"API_Token":1}],"url":"http://h/?user=a&password=b&x=1"}"#;
-        let mut map: Map<String, Value> = serde_json::from_str(text).expect("valid");
-        mask_map(&mut map, &["snmp_auth_key"]);
-        let shown = serde_json::to_string(&map).expect("serialises");
+        let shown = masked(&Json::parse(text).expect("valid"), Audience::Author).to_string();
         assert_eq!(
             shown,
             r#"{"deep":[{"API_Token":"******"}],"ipmi_password":"******","ipmi_username":"u","url":"http://h/?user=a&password=******&x=1"}"#
@@ -157,7 +262,7 @@ mod tests {
 
     #[test]
     fn every_secret_key_makes_its_text_suspect() {
-        for part in SECRET_PARTS {
+        for part in SECRET_PARTS.iter().chain(&SECRET_KEYS) {
             let upper = part.to_ascii_uppercase();
             assert!(may_hold_secret(&format!(r#"{{"x_{part}":1}}"#)), "{part}");
             assert!(may_hold_secret(&format!(r#"{{"{upper}":1}}"#)), "{upper}");
@@ -170,8 +275,8 @@ mod tests {
 
     #[test]
     fn a_text_without_secrets_is_left_as_it_is() {
-        assert_eq!(mask_text("a=b c=d"), None);
-        assert_eq!(mask_text("=="), None);
+        assert_eq!(mask_pairs("a=b c=d"), None);
+        assert_eq!(mask_pairs("=="), None);
     }
 }
 

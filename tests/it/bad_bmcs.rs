@@ -101,6 +101,12 @@ impl Bench {
         self.patch_all(node, &[(key, value)]);
     }
 
+    /// New `driver_info` for the same BMC.
+    fn reconnect(&self, node: &str) {
+        let ca = ("redfish_verify_ca", &*self.same_ca);
+        self.patch_all(node, &[ca, ("redfish_password", "password")]);
+    }
+
     fn patch_all(&self, node: &str, settings: &[(&str, &str)]) {
         let add = |(key, value): &(&str, &str)| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": value});
         let patch = Value::Array(settings.iter().map(add).collect());
@@ -152,11 +158,11 @@ impl Bench {
             // Only new connections notice these two; a node with new driver_info makes one.
             "speaks TLS 1.0 only" => {
                 self.fault(machine, &json!({"kind": "old-tls"}));
-                self.patch(&node, "redfish_verify_ca", &self.same_ca);
+                self.reconnect(&node);
             }
             "changed certificate" => {
                 self.fault(machine, &json!({"kind": "changed-certificate"}));
-                self.patch(&node, "redfish_verify_ca", &self.same_ca);
+                self.reconnect(&node);
             }
             "answers with noise" => self.fault(machine, &json!({"kind": "garbage"})),
             "breaks off in the middle" => self.fault(machine, &json!({"kind": "reset-mid-body"})),

@@ -2,8 +2,8 @@
 
 use baton_model::ids::WallMs;
 use baton_model::json::Json;
-use baton_model::mask::{mask_map, may_hold_secret};
-use serde_json::{Map, Value};
+use baton_model::mask::{Audience, mask, may_hold_secret};
+use serde_json::Value;
 use uuid::Uuid;
 
 /// A growing JSON text. The caller is responsible for its grammar; strings are escaped here.
@@ -98,10 +98,9 @@ impl Out {
         self.raw("]")
     }
 
-    /// Masks the secrets in the value that begins at `start`; `exact` names further keys that are secret in it. Only texts that
-    /// may hold a secret are parsed.
-    pub(crate) fn mask_from(&mut self, start: usize, exact: &[&str]) {
-        const VALUE: &str = "";
+    /// Masks the secrets in the value that begins at `start`. Only texts that may hold a secret are
+    /// parsed.
+    pub(crate) fn mask_from(&mut self, start: usize, audience: impl FnOnce() -> Audience) {
         let written = self.0.get(start..).map(std::str::from_utf8);
         let Some(text) = written
             .and_then(Result::ok)
@@ -110,11 +109,10 @@ impl Out {
             return;
         };
         // What is no JSON would be a mistake of a writer; then nothing is shown.
-        let value = serde_json::from_str(text).unwrap_or(Value::Null);
-        let mut map = Map::from_iter([(VALUE.to_owned(), value)]);
-        mask_map(&mut map, exact);
+        let mut value = serde_json::from_str(text).unwrap_or(Value::Null);
+        mask(&mut value, audience());
         self.0.truncate(start);
-        self.raw(&map.remove(VALUE).unwrap_or(Value::Null).to_string());
+        self.raw(&value.to_string());
     }
 
     /// A UUID without quotes.

@@ -6,7 +6,7 @@
 use super::error::ApiError;
 use super::query::{JSON_DEPTH_MAX, parse_json};
 use baton_model::driver::python;
-use baton_model::mask::{MASK, is_secret_key, mask_map};
+use baton_model::mask::{Audience, MASK, mask};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
@@ -80,17 +80,19 @@ impl Patch {
     }
 
     /// Whether it brings a value for `key` in the object `root`, alone or with the whole object.
+    /// [`MASK`] is none: it stands for the stored value.
     pub(crate) fn gives(&self, root: &str, key: &str) -> bool {
-        self.0.iter().any(|operation| {
+        let last = self.0.iter().rev().find_map(|operation| {
             let (Op::Add(value) | Op::Replace(value)) = &operation.op else {
-                return false;
+                return None;
             };
             match operation.tokens.as_slice() {
-                [only] => only == root && value.get(key).is_some(),
-                [first, second, ..] => first == root && second == key,
-                [] => false,
+                [only] if only == root => Some(&value[key]),
+                [first, second] if first == root && second == key => Some(value),
+                _ => None,
             }
-        })
+        });
+        last.is_some_and(|value| !value.is_null() && value != MASK)
     }
 
     /// Applies it. On an error `document` is left half changed, for the caller to drop.
@@ -110,7 +112,6 @@ impl Patch {
             .0
             .iter()
             .map(|operation| {
-                let secret = operation.tokens.iter().any(|token| is_secret_key(token));
                 let (op, value) = match &operation.op {
                     Op::Add(value) => ("add", Some(value)),
                     Op::Replace(value) => ("replace", Some(value)),
@@ -119,15 +120,7 @@ impl Patch {
                 let mut item = Map::new();
                 item.insert("op".to_owned(), Value::from(op));
                 item.insert("path".to_owned(), Value::from(operation.path.clone()));
-                if let Some(value) = value {
-                    let value = if secret {
-                        Value::from(MASK)
-                    } else {
-                        value.clone()
-                    };
-                    item.insert("value".to_owned(), value);
-                }
-                mask_map(&mut item, &[]);
+                item.extend(value.map(|value| ("value".to_owned(), value.clone())));
                 Value::Object(item)
             })
             .collect();
@@ -137,9 +130,7 @@ impl Patch {
 
 fn shown(value: &Value) -> String {
     let mut value = value.clone();
-    if let Value::Object(map) = &mut value {
-        mask_map(map, &[]);
-    }
+    mask(&mut value, Audience::Reader);
     python::display(&value)
         .chars()
         .take(SHOWN_CHARS_MAX)

@@ -260,6 +260,11 @@ fn patched<T: Editable>(
         .collect();
     let mut after = before.clone();
     patch.apply(&mut after)?;
+    for field in &fields {
+        if let (Some(new), Some(stored)) = (after.get_mut(field.name), before.get(field.name)) {
+            field.unmask(new, stored);
+        }
+    }
     let mut wish = Wish {
         cluster,
         call,

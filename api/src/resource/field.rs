@@ -3,7 +3,9 @@
 use super::form::Form;
 use super::item::{Editable, Item};
 use crate::http::out::Out;
+use crate::http::policy::Access;
 use crate::http::version::{MAX, Version};
+use baton_model::mask::{Audience, unmask};
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -16,8 +18,8 @@ pub(crate) struct Look<'a> {
     pub(crate) base: &'a str,
     /// The resource's path below `/v1`.
     pub(crate) path: &'a str,
-    /// Whether secrets are masked; false only for documents that never leave the process.
-    pub(crate) masked: bool,
+    /// What the caller may do. `None` inside baton, where no secret is masked.
+    pub(crate) access: Option<&'a Access>,
     /// Whether it is an item of a plain list.
     pub(crate) brief: bool,
 }
@@ -28,7 +30,7 @@ impl Look<'_> {
         version: Version(MAX),
         base: "",
         path: "",
-        masked: false,
+        access: None,
         brief: false,
     };
 
@@ -67,6 +69,8 @@ pub(crate) enum Show {
 type Write<T> = for<'a> fn(&'a mut Out, &T, &Look<'_>) -> &'a mut Out;
 /// Puts a checked value where it is stored; null is "unset".
 type Set<T> = fn(&mut <T as Item>::Draft, Value);
+/// Whether a caller may write the value.
+type IsAuthor<T> = fn(&T, &Access) -> bool;
 
 /// See the module.
 pub(crate) struct Field<T: Item> {
@@ -88,8 +92,8 @@ pub(crate) struct Field<T: Item> {
     pub(crate) patch: bool,
     /// Must be given when an item is created, and cannot be removed.
     pub(crate) required: bool,
-    /// Secrets in it are masked; these keys are secret here besides those that always are.
-    secrets: Option<&'static [&'static str]>,
+    /// Secrets in it are masked, fewer of them for its authors.
+    secrets: Option<IsAuthor<T>>,
     /// `None`: as it is in the record's map.
     write: Option<Write<T>>,
     /// `None`: into the record's map.
@@ -170,9 +174,22 @@ impl<T: Item> Field<T> {
         self
     }
 
-    pub(crate) const fn masked(mut self, keys: &'static [&'static str]) -> Self {
-        self.secrets = Some(keys);
+    /// Has secrets, and no caller writes it.
+    pub(crate) const fn masked(self) -> Self {
+        self.masked_for(|_, _| false)
+    }
+
+    /// Has secrets, and those who may write it see it as an [`Audience::Author`].
+    pub(crate) const fn masked_for(mut self, is_author: IsAuthor<T>) -> Self {
+        self.secrets = Some(is_author);
         self
+    }
+
+    /// Restores the secrets that a client has written back in their masked form.
+    pub(crate) fn unmask(&self, new: &mut Value, stored: &Value) {
+        if self.secrets.is_some() {
+            unmask(new, stored);
+        }
     }
 
     /// Writes its value.
@@ -182,30 +199,21 @@ impl<T: Item> Field<T> {
             Some(write) => write(out, item, look),
             None => out.raw(item.kept(self.name).unwrap_or(self.default)),
         };
-        if let (Some(keys), true) = (self.secrets, look.masked) {
-            out.mask_from(start, keys);
+        if let (Some(is_author), Some(access)) = (self.secrets, look.access) {
+            out.mask_from(start, || {
+                if is_author(item, access) {
+                    Audience::Author
+                } else {
+                    Audience::Reader
+                }
+            });
         }
     }
 
     /// Its value as it is, secrets included.
     pub(crate) fn value(&self, item: &T) -> Value {
-        self.value_for(item, &Look::PLAIN)
-    }
-
-    /// Its value as an administrator sees it.
-    pub(crate) fn masked_value(&self, item: &T) -> Value {
-        self.value_for(
-            item,
-            &Look {
-                masked: true,
-                ..Look::PLAIN
-            },
-        )
-    }
-
-    fn value_for(&self, item: &T, look: &Look<'_>) -> Value {
         let mut out = Out::with_capacity(256);
-        self.write(&mut out, item, look);
+        self.write(&mut out, item, &Look::PLAIN);
         // Every writer makes valid JSON; null would read as "unset".
         serde_json::from_slice(&out.into_bytes()).unwrap_or(Value::Null)
     }

@@ -4,8 +4,8 @@ use crate::http::call::Call;
 use crate::http::ident::{is_name, parse_uuid};
 use crate::http::query::flag_of;
 use baton_model::driver::python;
-use baton_model::mask::{MASK, is_secret_key, mask_map};
-use serde_json::{Map, Value};
+use baton_model::mask::{Audience, MASK, is_secret_key, mask};
+use serde_json::Value;
 
 /// Most items of a list: traits, candidate nodes, steps. The longest real firmware runs have some forty steps.
 const ITEMS_MAX: usize = 1000;
@@ -160,13 +160,11 @@ pub(crate) fn wrong_type(name: &str, value: &Value, types: &str) -> String {
 
 /// A wrong value in an error text: cut, and without anything that may be secret.
 pub(crate) fn show(value: &Value) -> String {
-    const ANY: &str = "";
-    let mut shown = Map::from_iter([(ANY.to_owned(), value.clone())]);
-    mask_map(&mut shown, &[]);
-    let shown = match shown.get(ANY) {
-        Some(Value::String(text)) => format!("'{text}'"),
-        Some(other) => python::display(other),
-        None => String::new(),
+    let mut shown = value.clone();
+    mask(&mut shown, Audience::Reader);
+    let shown = match shown {
+        Value::String(text) => format!("'{text}'"),
+        other => python::display(&other),
     };
     shown.chars().take(SHOWN_MAX).collect()
 }

@@ -142,7 +142,7 @@ impl<T: Item> Selection<T> {
             version: call.version,
             base: &call.base,
             path: self.path,
-            masked: true,
+            access: Some(&call.access),
             brief: self.brief,
         };
         let is_kept_from = call.access.is_kept_from_fields();

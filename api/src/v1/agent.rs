@@ -16,10 +16,9 @@ use baton_model::command::Command;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
-use baton_model::json::Json;
 use baton_model::json::members;
 use baton_model::machine::Inventory;
-use baton_model::mask::{MASK, mask_map};
+use baton_model::mask::{Audience, MASK, masked};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::inspected::{Evidence, bmc_of, discovered};
 use baton_model::node::provision::ProvisionState;
@@ -74,11 +73,6 @@ pub(crate) async fn lookup(cluster: Handle, call: Call) -> Result<Reply, ApiErro
             })
             .await?;
     }
-    let masked = |json: &Json| {
-        let mut map = json.to_map();
-        mask_map(&mut map, &["image_url"]);
-        Value::Object(map)
-    };
     // Without `agent_containers`, which would replace what the ramdisk says about containers.
     let mut config = json!({
         "metrics": {
@@ -102,9 +96,9 @@ pub(crate) async fn lookup(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     Ok(Reply::of(&json!({
         "node": {
             "uuid": node.id,
-            "properties": masked(&node.properties),
-            "instance_info": masked(&node.instance_info),
-            "driver_internal_info": masked(&node.driver_internal_info),
+            "properties": masked(&node.properties, Audience::Reader),
+            "instance_info": masked(&node.instance_info, Audience::Reader),
+            "driver_internal_info": masked(&node.driver_internal_info, Audience::Reader),
             "links": call.links(&format!("nodes/{}", node.id)),
         },
         "config": config,

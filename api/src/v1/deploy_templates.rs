@@ -3,6 +3,7 @@
 use super::object::{CREATED, LINKS, Source, Thing, UPDATED, UUID, body, name, object};
 use super::steps::{Kind as Steps, stored};
 use crate::http::call::Call;
+use crate::http::policy::{Access, Belonging};
 use crate::resource::form::Form;
 use crate::resource::table::{Detail, Resource, actions, anything};
 use baton_model::driver::python;
@@ -22,9 +23,9 @@ pub(crate) static TEMPLATES: Resource<Thing> = Resource {
         name(1, Form::Trait).required(),
         body("steps", 1, Form::Own(steps))
             .required()
-            .masked(&[])
+            .masked_for(may_update)
             .unsortable(),
-        object("extra", 1).masked(&[]),
+        object("extra", 1).masked_for(may_update),
     ],
     summary: &["uuid", "name"],
     detail: Detail::Always,
@@ -33,6 +34,11 @@ pub(crate) static TEMPLATES: Resource<Thing> = Resource {
     check: anything,
     actions: actions!("deploy_template", "get"),
 };
+
+fn may_update(_: &Thing, access: &Access) -> bool {
+    let action = "baremetal:deploy_template:update";
+    access.check_also(action, Belonging::nobodys).is_ok()
+}
 
 fn steps(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
     let value = stored(Steps::Prioritised, name, value)?;

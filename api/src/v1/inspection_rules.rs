@@ -57,7 +57,7 @@ fn unless_sensitive<'a>(
     look: &Look<'_>,
     name: &str,
 ) -> &'a mut Out {
-    let is_hidden = look.masked && rule.kept("sensitive") == Some("true");
+    let is_hidden = look.access.is_some() && rule.kept("sensitive") == Some("true");
     let value = rule.kept(name).filter(|_| !is_hidden);
     out.raw(value.unwrap_or("null"))
 }

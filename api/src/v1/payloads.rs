@@ -1,14 +1,14 @@
 //! The payloads of notifications: Ironic's versioned objects (`ironic/objects/*.py`), filled from the tables of the API.
 //!
 //! A version stands for a fixed set of fields, so a new field of the API does not appear here by itself. No policy is asked before
-//! somebody reads a payload, so more is masked than in the API.
+//! somebody reads a payload, so all fields are masked as for a reader.
 
 use super::nodes::fields::NODES;
 use super::object::Thing;
 use super::{allocations, chassis, deploy_templates, portgroups, ports, runbooks, volume};
 use crate::resource::item::Item;
 use crate::resource::table::Resource;
-use baton_model::mask::{MASK, is_secret_key, mask_body};
+use baton_model::mask::{Audience, MASK, mask};
 use baton_model::notification::{Action, Notification, Subject};
 use baton_model::object::Kind;
 use serde_json::{Value, json};
@@ -59,8 +59,7 @@ pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
             )
         }
     };
-    mask_body(&mut data);
-    mask_settings_and_urls(&mut data);
+    mask(&mut data, Audience::Reader);
     let payload = json!({
         "ironic_object.namespace": "ironic",
         "ironic_object.name": name,
@@ -127,7 +126,7 @@ fn of_object(kind: Kind) -> Option<(&'static str, &'static str, &'static Resourc
 fn fill<T: Item>(data: &mut Value, resource: &Resource<T>, item: &T, lists: &[&str]) {
     let names = lists.iter().flat_map(|list| list.split_whitespace());
     for field in names.filter_map(|name| resource.field(name)) {
-        data[field.name] = match field.masked_value(item) {
+        data[field.name] = match field.value(item) {
             Value::String(time) if field.name.ends_with("_at") => {
                 time.replace("+00:00", "Z").into()
             }
@@ -135,46 +134,3 @@ fn fill<T: Item>(data: &mut Value, resource: &Resource<T>, item: &T, lists: &[&s
         };
     }
 }
-
-/// Masks the secrets that no key names: BIOS settings such as `{"name": "AdminPassword", "value": …}`, and parts of URLs.
-fn mask_settings_and_urls(value: &mut Value) {
-    match value {
-        Value::Object(map) => {
-            if map
-                .get("name")
-                .and_then(Value::as_str)
-                .is_some_and(is_secret_key)
-            {
-                map.entry("value").and_modify(|value| *value = MASK.into());
-            }
-            map.values_mut().for_each(mask_settings_and_urls);
-        }
-        Value::Array(items) => items.iter_mut().for_each(mask_settings_and_urls),
-        Value::String(text) if text.contains("://") => {
-            *text = text.split(' ').map(mask_url).collect::<Vec<_>>().join(" ");
-        }
-        _ => {}
-    }
-}
-
-/// Masks the login of each URL in a word, and all from the first query on, which may be a signature.
-fn mask_url(word: &str) -> String {
-    let Some((scheme, rest)) = word.split_once("://") else {
-        return word.to_owned();
-    };
-    let (places, query) = match rest.split_once('?') {
-        Some((places, _)) => (places, format!("?{MASK}")),
-        None => (rest, String::new()),
-    };
-    let places = places.split("://").map(|place| {
-        let (server, path) = place.split_at(place.find('/').unwrap_or(place.len()));
-        match server.rsplit_once('@') {
-            Some((_, host)) => format!("://{MASK}@{host}{path}"),
-            None => format!("://{place}"),
-        }
-    });
-    format!("{scheme}{}{query}", places.collect::<String>())
-}
-
-#[cfg(test)]
-mod properties;

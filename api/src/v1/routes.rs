@@ -274,7 +274,7 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/nodes/validate", "baremetal:node:validate", None, Full, nodes::validate::by_query)
         .show(&NODES, "/nodes/{node}", None, Full)
         .update(&NODES, "/nodes/{node}", None,
-            Partly("a patch of the BMC address or port also removes the stored password, unless it sets a new one"))
+            Partly("a patch of the BMC address, user or system also removes the stored password, unless it sets a new one"))
         .delete(&NODES, "/nodes/{node}", None, Full)
         .add(GET, "/nodes/{node}/validate", "baremetal:node:validate", None, Full, nodes::validate::by_path)
         .add(PUT, "/nodes/{node}/maintenance", "baremetal:node:set_maintenance", None, Full, nodes::maintenance::set)

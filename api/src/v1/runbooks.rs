@@ -6,6 +6,7 @@ use super::steps::{Kind as Steps, stored};
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::policy::{Access, Belonging};
 use crate::http::reply::Reply;
 use crate::resource::edit::{find, item};
 use crate::resource::filter::Filter;
@@ -28,13 +29,13 @@ pub(crate) static RUNBOOKS: Resource<Thing> = Resource {
         name(1, Form::Own(runbook_name)).required(),
         body("steps", 1, Form::Own(steps))
             .required()
-            .masked(&[])
+            .masked_for(may_update)
             .unsortable(),
         body("disable_ramdisk", 1, Form::Flag).default("false"),
-        object("extra", 1).masked(&[]),
+        object("extra", 1).masked_for(may_update),
         body("public", 1, Form::Flag).default("false"),
         body("owner", 1, Form::Text(255)),
-        body("description", 112, Form::Text(255)).masked(&[]),
+        body("description", 112, Form::Text(255)).masked_for(may_update),
         body("traits", 112, Form::Traits).default("[]").unsortable(),
     ],
     summary: &["uuid", "name"],
@@ -53,6 +54,13 @@ pub(crate) static RUNBOOKS: Resource<Thing> = Resource {
     check: anything,
     actions: actions!("runbook", "list_all"),
 };
+
+fn may_update(runbook: &Thing, access: &Access) -> bool {
+    let owner = runbook.kept("owner");
+    let owner = owner.and_then(|text| serde_json::from_str::<String>(text).ok());
+    let whose = || Belonging::runbook(owner.as_deref(), runbook.kept("public") == Some("true"));
+    access.check_also("baremetal:runbook:update", whose).is_ok()
+}
 
 /// A trait's name up to 1.111, any name from then on.
 fn runbook_name(call: &Call, name: &str, value: &Value) -> Result<Value, String> {

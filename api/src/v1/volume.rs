@@ -4,6 +4,7 @@ use super::object::{CREATED, LINKS, NODE, Source, Thing, UPDATED, UUID, body, by
 use crate::cluster::Handle;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::policy::{Access, Belonging};
 use crate::http::reply::Reply;
 use crate::resource::form::Form;
 use crate::resource::table::{Detail, Resource, actions, anything};
@@ -49,8 +50,8 @@ pub(crate) static TARGETS: Resource<Thing> = Resource {
         body("volume_type", 1, Form::Text(64)).required(),
         body("volume_id", 1, Form::Text(36)).required(),
         body("boot_index", 1, Form::Int(0)).required(),
-        object("properties", 1).masked(&[]),
-        object("extra", 1).masked(&[]),
+        object("properties", 1).masked_for(may_update),
+        object("extra", 1).masked_for(may_update),
     ],
     summary: &[
         "uuid",
@@ -65,6 +66,11 @@ pub(crate) static TARGETS: Resource<Thing> = Resource {
     check: anything,
     actions: actions!("volume", "list_all"),
 };
+
+fn may_update(_: &Thing, access: &Access) -> bool {
+    let action = "baremetal:volume:update";
+    access.check_also(action, Belonging::unknown).is_ok()
+}
 
 fn links(call: &Call, path: &str) -> Reply {
     Reply::of(&json!({

@@ -24,6 +24,8 @@ async fn a_new_bmc_address_does_not_get_the_old_password() {
     new["redfish_address"] = json!("https://other");
     let mut bare = new.clone();
     bare.as_object_mut().expect("an object").remove(redfish);
+    let mut read = old.clone();
+    (read[redfish], read[ipmi]) = (json!("******"), json!("******"));
     let cases = [
         (
             json!([add("redfish_address", "https://evil")]),
@@ -38,9 +40,25 @@ async fn a_new_bmc_address_does_not_get_the_old_password() {
         (json!([add("ipmi_port", "6666")]), Some("hunter2"), None),
         (json!([remove("redfish_address")]), None, Some("hunter3")),
         (json!([whole(&bare)]), None, Some("hunter3")),
-        // What stays where it is keeps its password.
         (
             json!([add("redfish_system_id", "/redfish/v1/Systems/2")]),
+            None,
+            Some("hunter3"),
+        ),
+        // The mask is no password.
+        (
+            json!([
+                add("redfish_address", "b"),
+                add(redfish, "x"),
+                add(redfish, "******")
+            ]),
+            None,
+            Some("hunter3"),
+        ),
+        // What stays where it is keeps its password, also if a client writes back what it has read.
+        (json!([whole(&read)]), Some("hunter2"), Some("hunter3")),
+        (
+            json!([add("redfish_auth_type", "basic")]),
             Some("hunter2"),
             Some("hunter3"),
         ),

@@ -6,6 +6,8 @@ use axum::http::Method;
 use baton_api::{Auth, Policy, compatibility};
 use baton_config::sections::KeystoneSection;
 use baton_config::{Config, Environment};
+use baton_model::command::NodeChange;
+use baton_model::ids::NodeId;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -99,6 +101,46 @@ async fn node(world: &World, who: &str, fields: Value) -> String {
 async fn provision(world: &World, who: &str, node: &str, body: Value) -> Answer {
     let path = format!("/v1/nodes/{node}/states/provision");
     ask(world, who, Method::PUT, &path, body).await
+}
+
+#[tokio::test]
+async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
+    let world = ruled("{}").await;
+    let url = "http://u:hunter2@h/disk?sig=hunter3";
+    let fields = json!({"owner": "p1", "lessee": "p2", "instance_info": {"image_source": url}});
+    let id = node(&world, ADMIN, fields).await;
+    let settings = json!({"settings": [{"name": "AdminPassword", "value": "hunter4"}]});
+    let step =
+        json!({"interface": "bios", "step": "apply_configuration", "args": settings, "order": 1});
+    let runbook = json!({"name": "CUSTOM_R", "steps": [step], "owner": "p2"});
+    let made = ask(&world, ADMIN, Method::POST, "/v1/runbooks", runbook).await;
+    made.expect(201);
+    let masked = "http://******@h/disk?******";
+    for (who, source, setting) in [
+        (ADMIN, url, "hunter4"),
+        ("manager,member,reader@p2", url, "hunter4"),
+        ("reader@p2", masked, "******"),
+        ("reader", masked, "******"),
+    ] {
+        let get = async |path: &str| {
+            ask(&world, who, Method::GET, path, Value::Null)
+                .await
+                .json()
+        };
+        let shown = get(&format!("/v1/nodes/{id}")).await;
+        assert_eq!(shown["instance_info"]["image_source"], source, "{who}");
+        let args = &get("/v1/runbooks/CUSTOM_R").await["steps"][0]["args"];
+        assert_eq!(args["settings"][0]["value"], setting, "{who}");
+    }
+    // The history may be about a former owner or lessee.
+    let error = NodeChange::LastError(Some(format!("no image at {url}").into()));
+    world.cluster.act(NodeId(id.parse().unwrap()), vec![error]);
+    let path = format!("/v1/nodes/{id}/history?detail=true");
+    for (who, shown) in [(ADMIN, masked), ("reader@p1", "http://******")] {
+        let rows = ask(&world, who, Method::GET, &path, Value::Null).await;
+        let event = &rows.json()["history"][0]["event"];
+        assert_eq!(*event, format!("no image at {shown}"));
+    }
 }
 
 #[tokio::test]

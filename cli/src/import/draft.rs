@@ -2,6 +2,7 @@
 
 use super::picked;
 use crate::list;
+use baton_model::driver::passwords;
 use baton_model::hardware::{Slot, general_interface, general_type};
 use baton_model::mask::MASK;
 use serde_json::{Map, Value};
@@ -126,11 +127,15 @@ fn general_driver(named: &str, info: &mut Map<String, Value>) -> Result<&'static
         .into_iter()
         .find(|maker| info.contains_key(&format!("{maker}_address")));
     if let Some(maker) = maker {
+        let stored = info.clone();
         for key in ["address", "username", "password", "verify_ca"] {
             if let Some(value) = info.remove(&format!("{maker}_{key}")) {
                 info.insert(format!("redfish_{key}"), value);
             }
         }
+        passwords::edit(&stored, info, |key| {
+            stored.contains_key(&key.replacen("redfish", maker, 1))
+        });
         return Ok(general);
     }
     if info.contains_key("ipmi_address") {
@@ -162,6 +167,11 @@ mod tests {
                 "ilo5",
                 json!({"ilo_address": "https://a", "ilo_password": "p"}),
                 ("redfish", redfish.clone()),
+            ),
+            (
+                "ilo",
+                json!({"ilo_address": "https://a", "redfish_password": "of another BMC"}),
+                ("redfish", json!({"redfish_address": "https://a"})),
             ),
             (
                 "irmc",

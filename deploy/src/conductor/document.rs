@@ -7,7 +7,7 @@ use baton_config::sections::DeploySection;
 use baton_model::hardware::Slot;
 use baton_model::ids::WallMs;
 use baton_model::json::Json;
-use baton_model::mask::mask_map;
+use baton_model::mask::{self, Audience};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 
@@ -25,13 +25,11 @@ const KEPT: [&str; 8] = [
 
 /// The whole node, and how its disks are erased.
 pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
-    let masked = |json: &Json| {
-        let mut map = json.to_map();
-        mask_map(&mut map, &[]);
-        map
-    };
+    let masked = |json: &Json| mask::masked(json, Audience::Automation);
     let mut internal = masked(&node.driver_internal_info);
-    internal.extend(erasing(deploy));
+    for (key, value) in erasing(deploy) {
+        internal[key] = value;
+    }
     let fields = json!({
         "uuid": node.id,
         "name": node.name,

@@ -1,5 +1,6 @@
 //! [`WebAddress`]: an `http` or `https` address as its user wrote it.
 
+use baton_model::url::Url;
 use hyper::Uri;
 use std::fmt;
 
@@ -15,11 +16,8 @@ impl WebAddress {
     /// Whether a text means to be such an address.
     #[must_use]
     pub fn is_meant(text: &str) -> bool {
-        let scheme = text.split("://").next().unwrap_or_default();
-        scheme.len() < text.len()
-            && ["http", "https"]
-                .iter()
-                .any(|known| scheme.eq_ignore_ascii_case(known))
+        let scheme = Url::split(text).scheme().unwrap_or_default();
+        scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https")
     }
 
     /// Checks an address.
@@ -34,10 +32,7 @@ impl WebAddress {
             return Err("the address begins with neither http:// nor https://");
         }
         let text = text.split('#').next().unwrap_or_default();
-        if text
-            .split_once("://")
-            .is_some_and(|(_, rest)| rest.is_empty())
-        {
+        if Url::split(text).host.is_empty() {
             return Err("the address names no host");
         }
         let uri: Uri = text
@@ -70,8 +65,7 @@ impl WebAddress {
 
     /// `user:password` before the host.
     pub(super) fn credentials(&self) -> Option<&str> {
-        let authority = self.0.split("://").nth(1)?.split(['/', '?']).next()?;
-        authority.rsplit_once('@').map(|(user, _)| user)
+        Url::split(&self.0).login
     }
 
     pub(crate) fn has_tls(&self) -> bool {
@@ -80,9 +74,7 @@ impl WebAddress {
 
     /// Host and port, as in the header `Host`.
     pub(crate) fn host(&self) -> String {
-        let uri = self.uri();
-        let authority = uri.authority().map_or("", |authority| authority.as_str());
-        authority.rsplit('@').next().unwrap_or_default().to_owned()
+        Url::split(&self.0).host.to_owned()
     }
 
     /// The path, whose end checksum files name.
@@ -119,11 +111,8 @@ impl WebAddress {
 
 impl fmt::Display for WebAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (scheme, rest) = self.0.split_once("://").unwrap_or_default();
-        let rest = rest.split('?').next().unwrap_or_default();
-        let (authority, path) = rest.find('/').map_or((rest, ""), |at| rest.split_at(at));
-        let host = authority.rsplit('@').next().unwrap_or_default();
-        write!(f, "{scheme}://{host}{path}")
+        let url = Url::split(&self.0);
+        write!(f, "{}{}{}", url.prefix, url.host, url.path)
     }
 }
 

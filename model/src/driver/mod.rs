@@ -2,9 +2,11 @@
 
 pub mod console;
 pub mod ipmi;
+pub mod passwords;
 pub mod python;
 pub mod redfish;
 
+use crate::url::Url;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -24,30 +26,13 @@ impl BmcTarget {
     #[must_use]
     pub fn ip(&self) -> Option<IpAddr> {
         let host = match self {
-            Self::Ipmi(ipmi) => ipmi.address.to_string(),
-            Self::Redfish(redfish) => {
-                let host = redfish.origin.split("://").nth(1)?;
-                let six = host.strip_prefix('[').and_then(|six| six.split(']').next());
-                six.or_else(|| host.split(':').next())?.to_owned()
-            }
+            Self::Ipmi(ipmi) => &*ipmi.address,
+            Self::Redfish(redfish) => Url::split(&redfish.origin).host_and_port().0,
             Self::Fake => return None,
         };
         host.parse().ok()
     }
 }
-
-/// Each password of a `driver_info`, with the keys that say where it is sent, or what is run with it.
-pub const PASSWORDS: [(&str, &[&str]); 3] = [
-    (
-        "redfish_vnc_password",
-        &["redfish_address", "redfish_vnc_port"],
-    ),
-    ("ipmi_password", &["ipmi_address", "ipmi_port"]),
-    (
-        "redfish_password",
-        &["redfish_address", "redfish_ssh_port", "redfish_ssh_command"],
-    ),
-];
 
 /// Why a `driver_info` cannot be used. The text is Ironic's, to the letter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,8 +3,8 @@
 
 use super::{DriverInfoError, python};
 use crate::ids::NodeId;
-use crate::mask::MASK;
 use crate::secret::Secret;
+use crate::url::Url;
 use serde_json::{Map, Value};
 use std::hash::{Hash, Hasher};
 use std::net::Ipv6Addr;
@@ -158,41 +158,30 @@ fn text_of(value: Option<&Value>) -> Option<Box<str>> {
 
 /// Ironic's text for an unusable address. A password inside the address is not repeated.
 fn invalid_address(node: NodeId, address: &Value) -> DriverInfoError {
-    let shown: String = python::display(address)
-        .chars()
-        .take(ADDRESS_BYTES_MAX)
-        .collect();
-    let shown = match shown.rsplit_once('@') {
-        Some((before, host)) => {
-            let scheme = before.split_once("://").map_or("", |(scheme, _)| scheme);
-            let separator = if scheme.is_empty() { "" } else { "://" };
-            format!("{scheme}{separator}{MASK}@{host}")
-        }
-        None => shown,
-    };
+    let shown = Url::split(&python::display(address)).to_string();
+    let shown: String = shown.chars().take(ADDRESS_BYTES_MAX).collect();
     DriverInfoError::Invalid(format!(
         "Invalid Redfish address {shown} set in driver_info/redfish_address on node {node}"
     ))
 }
 
 /// Splits an address into origin and service root; `None` if it is no usable HTTP address (RFC 3986 §3).
-fn parse_address(address: &str) -> Option<(String, String)> {
+pub(super) fn parse_address(address: &str) -> Option<(String, String)> {
     if address.len() > ADDRESS_BYTES_MAX {
         return None;
     }
-    let (scheme, rest) = match address.split_once("://") {
-        Some((scheme, rest)) => (scheme.to_ascii_lowercase(), rest),
-        None => ("https".to_owned(), address),
+    let url = Url::split(address);
+    let scheme = match url.prefix.to_ascii_lowercase().as_str() {
+        "" | "https://" => "https",
+        "http://" => "http",
+        _ => return None,
     };
-    if scheme != "http" && scheme != "https" {
+    // Credentials have keys of their own.
+    if url.login.is_some() {
         return None;
     }
-    let (authority, path) = match rest.find(['/', '?', '#']) {
-        Some(at) => rest.split_at_checked(at)?,
-        None => (rest, ""),
-    };
-    let authority = parse_authority(authority)?;
-    let path = path.split(['?', '#']).next().unwrap_or_default();
+    let authority = parse_authority(url.host)?;
+    let path = url.path.split('#').next().unwrap_or_default();
     let path = path.trim_end_matches('/');
     let root = if path.is_empty() {
         SERVICE_ROOT.to_owned()
@@ -204,8 +193,7 @@ fn parse_address(address: &str) -> Option<(String, String)> {
     Some((format!("{scheme}://{authority}"), root))
 }
 
-/// Checks `host[:port]` and puts a bare IPv6 address into brackets. User information is refused: credentials have keys
-/// of their own.
+/// Checks `host[:port]` and puts a bare IPv6 address into brackets.
 fn parse_authority(authority: &str) -> Option<String> {
     if authority.parse::<Ipv6Addr>().is_ok() {
         return Some(format!("[{}]", authority.to_ascii_lowercase()));

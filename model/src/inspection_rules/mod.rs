@@ -10,10 +10,11 @@ mod condition;
 mod template;
 
 use crate::command::PortEdit;
+use crate::driver::passwords;
 use crate::inspection::ports::Ports;
 use crate::json::Json;
 use crate::machine::WebCall;
-use crate::mask::mask_map;
+use crate::mask::{Audience, MASK, mask, masked, unmask};
 use crate::node::edit::NodeEdit;
 use crate::node::kept::Kept;
 use crate::node::record::NodeRecord;
@@ -67,7 +68,8 @@ impl Subject {
             "uuid": node.id,
             "name": node.name,
             "driver": node.driver,
-            "driver_info": object(&node.driver_info),
+            // Masked, to tell a password that a rule sets from the stored one.
+            "driver_info": masked(&node.driver_info, Audience::Automation),
             "properties": object(&node.properties),
             "instance_info": object(&node.instance_info),
             "extra": kept("extra").unwrap_or_else(|| json!({})),
@@ -95,10 +97,10 @@ impl Subject {
 
     /// What rules may read: no passwords, which an action could carry elsewhere.
     fn view(&self) -> Map<String, Value> {
-        let mut node = self.node.clone();
-        mask_map(&mut node, &[]);
+        let mut node = Value::Object(self.node.clone());
+        mask(&mut node, Audience::Automation);
         Map::from_iter([
-            ("node".to_owned(), Value::Object(node)),
+            ("node".to_owned(), node),
             ("inventory".to_owned(), self.inventory.clone()),
             (
                 "plugin_data".to_owned(),
@@ -106,6 +108,17 @@ impl Subject {
             ),
         ])
     }
+}
+
+/// What `driver_info` becomes if rules have made `edited` of its masked form.
+fn driver_info(node: &NodeRecord, edited: &Value) -> Value {
+    let stored = node.driver_info.to_map();
+    let mut new = edited.clone();
+    unmask(&mut new, &Value::Object(stored.clone()));
+    if let Value::Object(new) = &mut new {
+        passwords::edit(&stored, new, |key| edited[key] != MASK);
+    }
+    new
 }
 
 /// One field as an edit of the node.
@@ -201,7 +214,10 @@ pub(crate) fn apply(
                 "inspection rules make `{name}` of the node too large: more than {CHANGED_BYTES_MAX} bytes change"
             ));
         }
-        edit(name, value)
+        match name.as_str() {
+            "driver_info" => edit(name, &driver_info(node, value)),
+            _ => edit(name, value),
+        }
     });
     let edits = edits.collect::<Result<_, _>>()?;
     if !applied.is_empty() {

@@ -80,14 +80,36 @@ fn rules_change_the_node_in_the_order_of_their_priority() {
     assert_eq!(node.properties.to_map()["capabilities"], "memory:high");
     let info = node.driver_info.to_map();
     assert_eq!(info["redfish_address"], "https://10.1.2.3");
-    assert_eq!(
-        info["redfish_password"], "s3cret",
-        "what is not named stays"
-    );
+    assert_eq!(info.get("redfish_password"), None, "it is of the old BMC");
     let log = &outcome.plugin_data["inspection_rules"];
     assert_eq!(log[0]["description"], Value::Null);
     assert_eq!(log[1]["log"], json!(["done"]));
     assert_eq!(log[2], Value::Null);
+}
+
+#[test]
+fn a_password_goes_to_a_new_address_only_if_a_rule_sets_it() {
+    let set = |key: &str, value: &str| json!({"op": "set-attribute", "args": [format!("/driver_info/{key}"), value]});
+    let moved = set("redfish_address", "{inventory[bmc_address]}");
+    let copied = set("redfish_password", "{node.driver_info[redfish_password]}");
+    for (actions, expected) in [
+        (json!([set("deploy_kernel", "k")]), Some("s3cret")),
+        (json!([moved]), None),
+        (json!([moved, copied]), None),
+        (
+            json!([moved, set("redfish_password", "s3cret")]),
+            Some("s3cret"),
+        ),
+    ] {
+        let mut node = node();
+        let outcome = applied(&[json!({"actions": actions})]).expect("valid");
+        outcome
+            .edits
+            .into_iter()
+            .for_each(|edit| edit.apply(&mut node));
+        let info = Value::Object(node.driver_info.to_map());
+        assert_eq!(info["redfish_password"].as_str(), expected, "{actions}");
+    }
 }
 
 #[test]

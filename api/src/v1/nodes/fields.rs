@@ -5,14 +5,16 @@
 
 use super::filters::FILTERS;
 use super::node::Node;
-use crate::cluster::find_node;
+use crate::cluster::{find_node, whose};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
+use crate::http::patch::Patch;
+use crate::http::policy::{Access, Action};
 use crate::resource::field::{Field, Show};
 use crate::resource::form::{Form, is_free_name, show, text, wrong_type};
 use crate::resource::table::{Detail, Resource, Wish, actions};
-use baton_model::driver::{PASSWORDS, console};
+use baton_model::driver::{console, passwords};
 use baton_model::hardware::Slot;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
@@ -77,32 +79,34 @@ pub(crate) static NODES: Resource<Node> = Resource {
         interface!("vendor_interface", 31, Vendor),
         Row::own("boot_mode", 75, |o, n, _| o.opt_str(n.boot_mode.as_deref()))
             .stored(Form::Text(16), |d, v| d.edit(NodeEdit::BootMode(text_of(v)))).create(),
-        Row::own("clean_step", 7, |o, n, _| o.json(&n.clean_step)).masked(&[]).unsortable(),
+        Row::own("clean_step", 7, |o, n, _| o.json(&n.clean_step)).masked().unsortable(),
         Row::own("conductor_group", 46, |o, n, _| o.str(&n.conductor_group)).default("\"\"")
             .stored(Form::Own(group), |d, v| d.edit(NodeEdit::ConductorGroup(text_of(v).unwrap_or_default()))).settable(),
         Row::own("console_enabled", 1, |o, n, _| o.bool(n.console_enabled))
             .stored(Form::Flag, |d, v| d.edit(NodeEdit::ConsoleEnabled(is_true(&v)))).create(),
-        Row::own("deploy_step", 44, |o, n, _| o.json(&n.deploy_step)).masked(&[]).unsortable(),
+        Row::own("deploy_step", 44, |o, n, _| o.json(&n.deploy_step)).masked().unsortable(),
         Row::own("disable_power_off", 95, |o, n, _| o.bool(n.disable_power_off))
             .stored(Form::Flag, |d, v| d.edit(NodeEdit::DisablePowerOff(is_true(&v)))).settable(),
         Row::kept("description", 51, Form::Text(4096)).settable(),
         Row::own("driver", 1, |o, n, _| o.str(&n.driver))
             .stored(Form::Own(word), |d, v| d.driver = text_of(v)).settable().required(),
-        Row::own("driver_info", 1, |o, n, _| o.json(&n.driver_info)).masked(&["snmp_auth_key", "snmp_priv_key"])
+        Row::own("driver_info", 1, |o, n, _| o.json(&n.driver_info))
+            .masked_for(|n, access| may(access, "baremetal:node:update:driver_info", n))
             .stored(Form::Object, |d, v| d.edit(NodeEdit::DriverInfo(json_of(&v)))).settable().unsortable(),
-        Row::own("driver_internal_info", 3, |o, n, _| o.json(&n.driver_internal_info)).masked(&[]).unsortable(),
+        Row::own("driver_internal_info", 3, |o, n, _| o.json(&n.driver_internal_info)).masked().unsortable(),
         // Not masked by Ironic either: it is the users' own notebook.
         Row::kept("extra", 1, Form::Object).default("{}").settable().unsortable(),
         Row::own("fault", 42, |o, n, _| o.opt_str(n.fault.map(|fault| fault.as_str()))),
         Row::kept("health", 109, Form::ReadOnly),
         Row::own("inspection_started_at", 6, |o, n, _| o.opt_time(n.inspection_started_at)),
         Row::own("inspection_finished_at", 6, |o, n, _| o.opt_time(n.inspection_finished_at)),
-        Row::own("instance_info", 1, |o, n, _| o.json(&n.instance_info)).masked(&["configdrive", "image_url"])
+        Row::own("instance_info", 1, |o, n, _| o.json(&n.instance_info))
+            .masked_for(|n, access| may(access, "baremetal:node:update_instance_info", n))
             .stored(Form::Object, |d, v| d.edit(NodeEdit::InstanceInfo(json_of(&v)))).settable().unsortable(),
         Row::kept("instance_name", 104, Form::Text(255)).settable(),
         Row::own("instance_uuid", 1, |o, n, _| o.opt_uuid(n.instance_uuid))
             .stored(Form::Uuid, |d, v| d.edit(NodeEdit::InstanceUuid(uuid_of(&v)))).settable(),
-        Row::own("last_error", 1, |o, n, _| o.opt_str(n.last_error.as_deref())),
+        Row::own("last_error", 1, |o, n, _| o.opt_str(n.last_error.as_deref())).masked(),
         Row::own("lessee", 65, |o, n, _| o.opt_str(n.lessee.as_deref()))
             .stored(Form::Text(255), |d, v| d.edit(NodeEdit::Lessee(text_of(v)))).settable(),
         Row::own("maintenance", 1, |o, n, _| o.bool(n.maintenance))
@@ -110,7 +114,8 @@ pub(crate) static NODES: Resource<Node> = Resource {
         Row::own("maintenance_reason", 1, |o, n, _| o.opt_str(n.maintenance_reason.as_deref())),
         Row::own("name", 5, |o, n, _| o.opt_str(n.name.as_deref()))
             .stored(Form::Text(255), |d, v| d.edit(NodeEdit::Name(text_of(v)))).settable(),
-        Row::kept("network_data", 66, Form::Own(network_data)).default("{}").masked(&[]).settable().unsortable(),
+        Row::kept("network_data", 66, Form::Own(network_data)).default("{}").settable().unsortable()
+            .masked_for(|n, access| may(access, "baremetal:node:update:network_data", n)),
         Row::own("owner", 50, |o, n, _| o.opt_str(n.owner.as_deref()))
             .stored(Form::Text(255), |d, v| d.edit(NodeEdit::Owner(text_of(v)))).settable(),
         Row::own("parent_node", 83, |o, n, _| o.opt_uuid(n.parent_node.map(|parent| parent.0)))
@@ -128,8 +133,8 @@ pub(crate) static NODES: Resource<Node> = Resource {
             state => o.str(state.as_str()),
         }),
         Row::own("provision_updated_at", 1, |o, n, _| o.opt_time(n.provision_updated_at)),
-        Row::own("raid_config", 12, |o, n, _| o.json(&n.raid_config)).masked(&[]).unsortable(),
-        Row::own("target_raid_config", 12, |o, n, _| o.json(&n.target_raid_config)).masked(&[]).unsortable(),
+        Row::own("raid_config", 12, |o, n, _| o.json(&n.raid_config)).masked().unsortable(),
+        Row::own("target_raid_config", 12, |o, n, _| o.json(&n.target_raid_config)).masked().unsortable(),
         Row::own("reservation", 1, |o, n, _| o.opt_str(n.reservation.as_deref())),
         Row::own("resource_class", 21, |o, n, _| o.opt_str(n.resource_class.as_deref()))
             .stored(Form::Text(80), |d, v| d.edit(NodeEdit::ResourceClass(text_of(v)))).settable(),
@@ -138,7 +143,7 @@ pub(crate) static NODES: Resource<Node> = Resource {
         Row::kept("retired_reason", 61, Form::Text(4096)).settable(),
         Row::own("secure_boot", 75, |o, n, _| o.opt_bool(n.secure_boot))
             .stored(Form::Flag, |d, v| d.edit(NodeEdit::SecureBoot(v.as_bool()))).create(),
-        Row::own("service_step", 87, |o, n, _| o.json(&n.service_step)).masked(&[]).unsortable(),
+        Row::own("service_step", 87, |o, n, _| o.json(&n.service_step)).masked().unsortable(),
         Row::kept("shard", 82, Form::Text(255)).settable(),
         Row::own("target_power_state", 1, |o, n, _| o.opt_str(n.target_power_state.map(|state| state.as_str()))),
         Row::own("target_provision_state", 1, |o, n, _| o.opt_str(n.target_provision_state.map(|state| state.as_str()))),
@@ -160,6 +165,10 @@ pub(crate) static NODES: Resource<Node> = Resource {
     check,
     actions: actions!("node", "list_all"),
 };
+
+fn may(access: &Access, action: Action, node: &Node) -> bool {
+    access.check_also(action, || whose(node)).is_ok()
+}
 
 // --- From checked values to those of the record ---------------------------------------------------
 
@@ -257,7 +266,7 @@ fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     if has_chassis(&wish.before) && !has_chassis(&wish.after) {
         wish.call.needs(25)?;
     }
-    forget_passwords_of_former_bmcs(wish);
+    edit_driver_info(wish, patch);
     check_stored_command(wish)
 }
 
@@ -346,21 +355,11 @@ fn check_stored_command(wish: &Wish<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Removes each stored password whose BMC the patch replaces by another, unless the patch gives it too. The API never shows a
-/// password; without this, whoever may patch a node could have it sent to an address of his own.
-fn forget_passwords_of_former_bmcs(wish: &mut Wish<'_>) {
+fn edit_driver_info(wish: &mut Wish<'_>, patch: &Patch) {
     const FIELD: &str = "driver_info";
-    let (Some(patch), Some(Value::Object(before)), Some(Value::Object(after))) = (
-        wish.patch,
-        wish.before.get(FIELD),
-        wish.after.get_mut(FIELD),
-    ) else {
-        return;
-    };
-    for (password, places) in PASSWORDS {
-        let moved = places.iter().any(|key| before.get(*key) != after.get(*key));
-        if moved && !patch.gives(FIELD, password) {
-            after.remove(password);
-        }
+    if let (Some(Value::Object(stored)), Some(Value::Object(new))) =
+        (wish.before.get(FIELD), wish.after.get_mut(FIELD))
+    {
+        passwords::edit(stored, new, |key| patch.gives(FIELD, key));
     }
 }

@@ -3,13 +3,17 @@
 use crate::cluster::Handle;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::out::Out;
+use crate::http::policy::Access;
 use crate::http::reply::Reply;
 use crate::resource::edit::find;
+use crate::resource::field::Look;
 use crate::resource::item::Item;
 use crate::resource::select::Selection;
 use crate::resource::table::{Detail, Resource, actions, anything};
 use crate::v1::object::{CREATED, Row, Source, Thing, UUID, shown};
 use baton_model::object::Kind;
+use baton_model::url::{MASK, replace_urls};
 
 /// Longest event of a plain list, in characters.
 const EVENT_CHARS: usize = 255;
@@ -31,15 +35,7 @@ pub(crate) static HISTORY: Resource<Thing> = Resource {
         })
         .unsortable(),
         shown("severity", 1),
-        shown("event", 1).written(|o, row, look| {
-            let text = row.kept("event").unwrap_or("null");
-            match serde_json::from_str::<String>(text) {
-                Ok(event) if look.brief => {
-                    o.str(&event.chars().take(EVENT_CHARS).collect::<String>())
-                }
-                _ => o.raw(text),
-            }
-        }),
+        shown("event", 1).written(write_event).masked(),
         shown("event_type", 1),
         shown("conductor", 1),
         shown("user", 1),
@@ -55,6 +51,23 @@ pub(crate) static HISTORY: Resource<Thing> = Resource {
     check: anything,
     actions: actions!("node:history", "get"),
 };
+
+fn write_event<'a>(out: &'a mut Out, row: &Thing, look: &Look<'_>) -> &'a mut Out {
+    let text = row.kept("event").unwrap_or("null");
+    let Ok(mut event) = serde_json::from_str::<String>(text) else {
+        return out.raw(text);
+    };
+    // The history outlasts owners and lessees, and the URL of an image may be all that protects it.
+    if look.access.is_some_and(Access::is_limited) {
+        event = replace_urls(&event, |_| format!("//{MASK}"));
+    }
+    if look.brief {
+        // First, because a URL that is cut within its password looks like one without a login.
+        event = replace_urls(&event, |url| url.to_string());
+        event = event.chars().take(EVENT_CHARS).collect();
+    }
+    out.str(&event)
+}
 
 /// `GET …/history/{event}`.
 pub(crate) async fn event(cluster: Handle, call: Call) -> Result<Reply, ApiError> {

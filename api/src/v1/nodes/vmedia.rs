@@ -8,6 +8,7 @@ use crate::http::reply::Reply;
 use baton_model::machine::{self, Answer, BmcCommand};
 use baton_model::mask::MASK;
 use baton_model::node::boot::unsupported;
+use baton_model::url::Url;
 use serde_json::Value;
 
 /// Kinds of virtual media.
@@ -32,23 +33,6 @@ async fn change(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<R
     Ok(Reply::done(None))
 }
 
-/// The address of an image without user, password and query, which may be a signature.
-fn without_credentials(image: &str) -> String {
-    let (place, query) = image
-        .split_once('?')
-        .map_or((image, String::new()), |(place, _)| {
-            (place, format!("?{MASK}"))
-        });
-    let Some((login, rest)) = place.rsplit_once('@') else {
-        return format!("{place}{query}");
-    };
-    // A share is written `//user@host/path` or `user@host:/path`, without a scheme.
-    let scheme = login.split_once("://").map(|(scheme, _)| scheme.len() + 3);
-    let kept = scheme.unwrap_or(if login.starts_with("//") { 2 } else { 0 });
-    let start = login.get(..kept).unwrap_or_default();
-    format!("{start}{MASK}@{rest}{query}")
-}
-
 /// `GET …/vmedia`.
 pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
@@ -63,12 +47,13 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         let mut drive = drive.to_map();
         if let Some(Value::String(image)) = drive.get_mut("image") {
             // Whoever knows the address of baton's own medium can read the token of the agent in it.
-            *image = without_credentials(&match image.split_once(&format!("/{id}/")) {
+            let url = match image.split_once(&format!("/{id}/")) {
                 Some((conductor, file)) if file.contains("/boot.iso") => {
                     format!("{conductor}/{id}/{MASK}/boot.iso")
                 }
                 _ => image.clone(),
-            });
+            };
+            *image = Url::split(&url).to_string();
         }
         Value::Object(drive)
     });
@@ -108,6 +93,3 @@ pub(crate) async fn eject(cluster: Handle, call: Call) -> Result<Reply, ApiError
     let command = BmcCommand::EjectMedia(Some("cd".into()));
     change(&cluster, &call, command).await
 }
-
-#[cfg(test)]
-mod properties;
