@@ -17,6 +17,7 @@ mod logs;
 mod net;
 pub mod objects;
 pub mod serve;
+mod signing;
 pub mod store;
 pub mod switch;
 pub mod web;

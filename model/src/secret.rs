@@ -19,6 +19,16 @@ impl<T> Secret<T> {
     }
 }
 
+/// Compares secrets in a time that does not tell how much of them is right.
+#[must_use]
+pub fn is_same(a: &str, b: &str) -> bool {
+    let differs = a
+        .bytes()
+        .zip(b.bytes())
+        .fold(0, |all, (a, b)| all | (a ^ b));
+    a.len() == b.len() && differs == 0
+}
+
 impl<T> fmt::Debug for Secret<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("***")

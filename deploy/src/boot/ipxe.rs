@@ -32,7 +32,7 @@ exit
 
 /// The script that boots the ramdisk. `folder` is where its files are, relative to the script.
 pub(super) fn script(folder: &str, parameters: &Parameters) -> Result<String, String> {
-    let line = parameters.line(Way::Network)?;
+    let line = escaped(&parameters.line(Way::Network)?);
     Ok(format!(
         "\
 #!ipxe
@@ -54,6 +54,20 @@ sleep 10
 reboot
 "
     ))
+}
+
+/// A command line that iPXE passes on whole. It looks for the words that end a command before it expands
+/// settings, and one that does not exist expands to nothing (its `core/exec.c` and `core/settings.c`).
+/// Settings such as `${mac}` keep working.
+fn escaped(line: &str) -> String {
+    let words = line.split(' ').map(|word| {
+        if matches!(word, ";" | "&&" | "||") || word.starts_with('#') {
+            format!("${{nothing}}{word}")
+        } else {
+            word.to_owned()
+        }
+    });
+    words.collect::<Vec<_>>().join(" ")
 }
 
 /// Gives a setting its value byte by byte, so that no character means anything to iPXE.
@@ -83,4 +97,21 @@ pub(crate) fn volume_script(initiator: &str, volumes: &[Iscsi]) -> String {
     // Never the next boot device: the local disk is not the instance's.
     script
         + "sanboot --drive 0x80 ||\n:failed\necho Could not boot from the volume; rebooting\nsleep 10\nreboot\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn no_kernel_parameter_ends_the_command(line in "( |;|&&|[|]{2}|#|a=b;c|[$][{]mac[}]){0,8}") {
+            let escaped = escaped(&line);
+            for word in escaped.split_whitespace() {
+                prop_assert!(![";", "&&", "||"].contains(&word) && !word.starts_with('#'), "{escaped}");
+            }
+            prop_assert_eq!(escaped.replace("${nothing}", ""), line);
+        }
+    }
 }

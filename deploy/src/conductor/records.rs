@@ -6,19 +6,21 @@ use crate::boot::{BootFile, Parameters, RamdiskFiles};
 use crate::config_drive::ConfigDrive;
 use crate::image::ImageRules;
 use crate::serve::{Attempt, Attempts};
+use crate::signing::sign;
 use baton_config::sections::{CollectLogs, DeploySection};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::{FirmwareFile, FirmwareSource};
+use baton_model::machine::{FirmwareFile, FirmwareSource, Flow};
 use baton_model::node::jobs;
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{BootWay, Ramdisk, boots_iso, is_rescued, own_medium};
+use baton_model::node::ramdisk::{BootWay, Ramdisk, is_rescued, own_medium};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::BoxFuture;
 use baton_model::port::volume::Volumes;
 use baton_model::secret::Secret;
 use baton_model::state::StateView;
+use data_encoding::HEXLOWER;
 use serde_json::Value;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -100,11 +102,12 @@ impl Records {
         }
         let drive = node.instance_info.to_map().remove("configdrive");
         let drive = drive.filter(|drive| !drive.is_null());
-        let token = ramdisk.as_ref().filter(|_| boots_iso(node));
+        let token = ramdisk.as_ref().and_then(|it| it.token_for_medium(node));
         Ok(Attempt {
             node: node.id,
             name: node.name.clone(),
             key: ramdisk.as_ref().map_or("", Ramdisk::files_token).into(),
+            agent_keys: self.agent_keys(node),
             ramdisk: RamdiskFiles {
                 kernel: file("kernel", &self.options.kernel)?,
                 ramdisk: file("ramdisk", &self.options.ramdisk)?,
@@ -117,7 +120,7 @@ impl Records {
                     let url = &self.options.files_url;
                     format!("{url}/v1/continue_inspection?node_uuid={}", node.id).into()
                 }),
-                token: token.map(|ramdisk| Secret::new(ramdisk.token().into())),
+                token: token.map(|token| Secret::new(token.into())),
                 boot_mac: None,
                 debug: false,
                 network_data: network_data(node),
@@ -126,6 +129,20 @@ impl Records {
                 .map(|drive| ConfigDrive::read(&drive).map_err(|error| error.to_string()))
                 .transpose()?,
         })
+    }
+
+    /// The keys of image and config drive. The one of the agent follows from its token, so all conductors know it.
+    fn agent_keys(&self, node: &NodeRecord) -> Vec<Secret<Box<str>>> {
+        let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
+        let Some(ramdisk) = Ramdisk::of(node).filter(|_| is_deployment) else {
+            return Vec::new();
+        };
+        let own = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
+        // Older versions know only the key of the boot, and a virtual address may lead to any conductor.
+        let is_upgraded = self.state.read().level() >= 3;
+        let former = (!is_upgraded).then(|| ramdisk.files_token());
+        let keys = former.into_iter().chain([own.as_str()]);
+        keys.map(|key| Secret::new(key.into())).collect()
     }
 
     /// What a machine boots that no node has: the agent, which then tells what the machine is made of.
@@ -137,6 +154,7 @@ impl Records {
             node: NodeId(Uuid::nil()),
             name: None,
             key: DISCOVERY.into(),
+            agent_keys: Vec::new(),
             ramdisk: RamdiskFiles {
                 kernel: options.kernel.clone()?,
                 ramdisk: options.ramdisk.clone()?,
@@ -191,16 +209,20 @@ impl Attempts for Records {
         })
     }
 
-    fn find(&self, node: NodeId, key: &str) -> BoxFuture<'_, Option<Attempt>> {
-        if node.0.is_nil() && key == DISCOVERY {
+    fn find(&self, node: NodeId) -> BoxFuture<'_, Option<Attempt>> {
+        if node.0.is_nil() {
             let attempt = self.discovery();
             return Box::pin(async move { attempt });
         }
         let node = self.state.read().node(node).cloned();
         let attempt = node
-            .and_then(|node| self.attempt(&node).ok())
-            .filter(|attempt| !key.is_empty() && *attempt.key == *key);
+            .filter(|node| Ramdisk::of(node).is_some_and(|it| !it.files_token().is_empty()))
+            .and_then(|node| self.attempt(&node).ok());
         Box::pin(async move { attempt })
+    }
+
+    fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>> {
+        self.state.read().node(node).cloned()
     }
 
     fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>> {

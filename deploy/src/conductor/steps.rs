@@ -29,6 +29,10 @@ const CUT_OFF: [&str; 3] = [
     "CommandExecutionError",
 ];
 
+/// How the details of its `DeploymentError` begin when it could not get the config drive (`partition_utils.py`,
+/// `get_configdrive`). The conductor may have died, or the key has changed with the feature level.
+const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
+
 /// What is to be done about a step.
 #[derive(Debug, PartialEq)]
 enum Move<'a> {
@@ -83,9 +87,10 @@ fn tries<'a>(
     (succeeded >= number).then_some(tries)
 }
 
-/// Whether a step has failed because its image did not arrive, as when the conductor that served it has died.
+/// Whether a step has failed because its image or config drive did not arrive, as when the conductor that served it has died.
 fn is_cut_off(name: &str, failure: &CommandFailure) -> bool {
-    name == WRITE_IMAGE && CUT_OFF.contains(&&*failure.kind)
+    name == WRITE_IMAGE
+        && (CUT_OFF.contains(&&*failure.kind) || failure.details.contains(NO_CONFIG_DRIVE))
 }
 
 /// Whether a result names another step (`ironic_python_agent/extensions/clean.py`, and its twins).
@@ -411,6 +416,23 @@ mod tests {
         assert_eq!(Move::of(&runs, 2, "a"), Move::Tell(&runs[3]));
         // After a restart of the machine fewer have succeeded than were done.
         assert_eq!(Move::of(&runs, 3, "a"), Move::Forgotten);
+    }
+
+    #[test]
+    fn a_config_drive_whose_url_has_ended_is_offered_again() {
+        let failed = |details: &str| {
+            [run(CommandState::Failed(CommandFailure {
+                kind: "DeploymentError".into(),
+                message: "Deploy step failed".into(),
+                details: details.into(),
+            }))]
+        };
+        let gone = failed(
+            "Can't download the configdrive content for node 7 from 'http://a/b'. Got status code 404",
+        );
+        assert_eq!(Move::of(&gone, 0, WRITE_IMAGE), Move::Begin);
+        let other = failed("Config drive for node 7 is not base64 encoded");
+        assert_eq!(Move::of(&other, 0, WRITE_IMAGE), Move::Tell(&other[0]));
     }
 
     #[test]

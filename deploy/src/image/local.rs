@@ -1,5 +1,6 @@
 //! Images that lie on the conductor: only below allowed paths, and only what lies there itself.
 
+use crate::store::is_store_file;
 use rustix::fs::{Mode, OFlags};
 use std::fs::{self, File};
 use std::io;
@@ -28,7 +29,7 @@ pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
         .iter()
         .filter_map(|allowed| allowed.canonicalize().ok())
         .any(|allowed| real.starts_with(allowed));
-    if !is_allowed || NEVER.iter().any(|never| real.starts_with(never)) {
+    if !is_allowed || NEVER.iter().any(|never| real.starts_with(never)) || is_store_file(&real) {
         return Err(forbidden());
     }
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOFOLLOW;

@@ -1,8 +1,8 @@
 //! Disk images: found, checked, unpacked and packed once for all machines that want them.
 //!
 //! `ImageSpec` is what a user wrote, and never changes. [`Image`] is what follows from it on this conductor: a file that
-//! the agent writes to a disk byte by byte, compressed, with a checksum of its own. The store knows an image by the checksum
-//! that its user gave, so mirrors, signed addresses and a thousand machines share one file.
+//! the agent writes to a disk byte by byte, compressed, with a checksum of its own. The store knows an image by its checksum
+//! and its `Scope`, so the mirrors, signed addresses and machines of one project share one download.
 
 mod checksum;
 mod compression;
@@ -16,6 +16,7 @@ mod listing;
 pub(crate) mod local;
 mod oci;
 mod qcow2;
+mod scope;
 mod spec;
 
 pub use checksum::{Algorithm, Checksum};
@@ -36,6 +37,7 @@ use baton_model::port::BoxFuture;
 use data_encoding::HEXLOWER;
 use format::{Format, ImageType};
 use intake::Intake;
+use scope::Scope;
 use sha2::{Digest as _, Sha256};
 use spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
 use std::path::PathBuf;
@@ -92,12 +94,14 @@ impl ImageRules {
 #[derive(Clone, Debug)]
 pub struct Image {
     stored: Arc<Stored>,
+    name: Box<str>,
     layout: Option<Layout>,
 }
 
 impl Image {
-    const fn new(stored: Arc<Stored>) -> Self {
+    fn new(stored: Arc<Stored>) -> Self {
         Self {
+            name: stored.label().key.clone(),
             stored,
             layout: None,
         }
@@ -109,10 +113,10 @@ impl Image {
         self.layout.as_ref()
     }
 
-    /// What [`Images::find`] knows it by; part of its address.
+    /// Names its content in URLs, whoever has deployed it.
     #[must_use]
     pub fn key(&self) -> &str {
-        &self.stored.label().key
+        &self.name
     }
 
     /// SHA-256 of what the agent gets after it has undone the compression.
@@ -141,6 +145,9 @@ impl Image {
     }
 }
 
+/// The key of an image in the store, and its declared format: a wrong one fails the download.
+type FlightKey = (Box<str>, Option<Box<str>>);
+
 /// Prepares images.
 #[derive(Clone)]
 pub struct Images {
@@ -150,7 +157,7 @@ pub struct Images {
     store: Arc<Store>,
     rules: Arc<ImageRules>,
     places: Arc<Semaphore>,
-    flights: Arc<Flights<Box<str>, Result<Image, ImageError>>>,
+    flights: Arc<Flights<FlightKey, Result<Image, ImageError>>>,
 }
 
 impl Images {
@@ -201,7 +208,12 @@ impl Images {
             web,
             ..self.clone()
         };
-        let image = images.prepare_described(&spec).await?;
+        let scope = match (wish, &spec.source) {
+            (ImageWish::Glance(..), ImageSource::Web(file)) => Scope::of_glance(file),
+            _ if spec.checksum == ChecksumSource::Unknown => Scope::OPERATOR,
+            _ => Scope::of_projects(node),
+        };
+        let image = images.prepare_described(&spec, &scope).await?;
         if let Some(layout) = &layout {
             layout.check_room(image.bytes())?;
         }
@@ -265,7 +277,11 @@ impl Images {
         glance.find(image, tenant).await
     }
 
-    async fn prepare_described(&self, spec: &ImageSpec) -> Result<Image, ImageError> {
+    async fn prepare_described(
+        &self,
+        spec: &ImageSpec,
+        scope: &Scope,
+    ) -> Result<Image, ImageError> {
         let expected = self.expected(spec).await?;
         let key = match (&expected, &spec.source) {
             (Some(checksum), _) => format!("{}-{}", checksum.algorithm.name(), checksum.digits),
@@ -283,26 +299,29 @@ impl Images {
             ImageType::Partition => format!("part-{key}"),
         };
         // Unpacked and original images may lie side by side after a change of the option.
-        let key: Box<str> = if self.rules.force_raw {
+        let name: Box<str> = if self.rules.force_raw {
             key
         } else {
             format!("original-{key}")
         }
         .into();
+        let key = scope.key(&name);
         if let Some(image) = self.find(&key) {
-            return self.check_declared(spec, image);
+            return self.check_declared(spec, Image { name, ..image });
         }
         let begin = || -> BoxFuture<'static, _> {
             let (this, spec, key) = (self.clone(), spec.clone(), key.clone());
             Box::pin(async move { this.fetch(&spec, expected, key).await })
         };
-        let image = self.flights.join(key.clone(), begin).await?;
-        self.check_declared(spec, image)
+        let image = self
+            .flights
+            .join((key.clone(), spec.format.clone()), begin)
+            .await?;
+        self.check_declared(spec, Image { name, ..image })
     }
 
     /// An image that is in the store.
-    #[must_use]
-    pub fn find(&self, key: &str) -> Option<Image> {
+    pub(crate) fn find(&self, key: &str) -> Option<Image> {
         self.store.get(key).map(Image::new)
     }
 

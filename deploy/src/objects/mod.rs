@@ -3,7 +3,6 @@
 //! baton only writes there, and signs addresses for reading. It never lists or deletes: objects expire in the store.
 
 mod s3;
-mod signing;
 mod swift;
 
 use crate::web::{Web, WebAddress};

@@ -1,7 +1,7 @@
 //! [`S3`]: a folder in a bucket. Each request is a presigned address (AWS Signature Version 4, query parameters).
 
-use super::signing::sign;
 use crate::net::{escape, printable};
+use crate::signing::sign;
 use crate::web::{Web, WebAddress};
 use baton_config::sections::S3Section;
 use baton_config::tls;

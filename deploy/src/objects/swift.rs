@@ -1,7 +1,7 @@
 //! [`Swift`]: a container in OpenStack's object store (Object Storage API v1, and its middleware `tempurl`).
 
-use super::signing::sign;
 use crate::net::escape;
+use crate::signing::sign;
 use crate::web::{Web, WebAddress};
 use baton_model::port::service::Service;
 use bytes::Bytes;

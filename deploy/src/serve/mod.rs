@@ -1,9 +1,10 @@
 //! What machines and their BMCs fetch from a conductor: boot media, scripts, kernels, images, config drives.
 //!
 //! No state of this host decides what is answered: [`Attempts`] tells it from the node's record, so any conductor can answer,
-//! also after a takeover. Every address holds the attempt's key, which nobody can guess: a boot medium has the agent's token
-//! in it, a config drive its user's passwords. Each fetch is reported while it lasts, since it is the first sign that a
-//! machine boots at all.
+//! also after a takeover. The URLs of what a machine boots contain the attempt's key. An iPXE script gives that to whoever
+//! knows a MAC address, so image and config drive have another key, which only the agent gets.
+//!
+//! Each fetch is reported while it lasts, since it is the first sign that a machine boots at all.
 //!
 //! This is a handler, not a listener: it takes requests that somebody else has accepted.
 
@@ -15,13 +16,16 @@ pub use body::Served;
 
 use crate::boot::{BootError, Boots, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters, RamdiskFiles};
 use crate::config_drive::{self, ConfigDrive};
-use crate::image::{Image, Images};
+use crate::flight::Flights;
+use crate::image::{Image, ImageError, Images};
 use crate::iso::Extents;
 use crate::store::{Coding, Stored};
 use crate::web::Web;
 use baton_model::ids::NodeId;
 use baton_model::machine::{FirmwareFile, FirmwareSource};
+use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
+use baton_model::secret::{Secret, is_same};
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use hyper::header::{self, HeaderMap, HeaderValue};
@@ -50,8 +54,10 @@ pub struct Attempt {
     pub node: NodeId,
     /// `name` of the node, for the metadata of its config drive.
     pub name: Option<Box<str>>,
-    /// What stands in every address: at least 128 random bits as letters, digits, hyphens and underscores.
+    /// What stands in the URLs of what it boots: at least 128 random bits as letters, digits, hyphens and underscores.
     pub key: Box<str>,
+    /// The keys that open its image and config drive; the agent is given the first. None unless it is a deployment.
+    pub agent_keys: Vec<Secret<Box<str>>>,
     /// What it boots.
     pub ramdisk: RamdiskFiles,
     /// What its agent is told.
@@ -62,8 +68,10 @@ pub struct Attempt {
 
 /// What nodes may fetch, from their records.
 pub trait Attempts: Send + Sync {
-    /// The attempt that has this key, if it is still running.
-    fn find(&self, node: NodeId, key: &str) -> BoxFuture<'_, Option<Attempt>>;
+    /// The running attempt of a node.
+    fn find(&self, node: NodeId) -> BoxFuture<'_, Option<Attempt>>;
+    /// The record of a node, which names its image.
+    fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>>;
     /// The attempt of the node that owns a port with one of these addresses (`aa:bb:cc:dd:ee:ff`), if it boots over the
     /// network now.
     fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>>;
@@ -143,6 +151,7 @@ pub struct Files {
     attempts: Arc<dyn Attempts>,
     watch: Watch,
     media: Mutex<Media>,
+    preparations: Flights<NodeId, Result<Image, ImageError>>,
     checksums: firmware::Checksums,
 }
 
@@ -179,6 +188,7 @@ impl Files {
             attempts,
             watch,
             media: Mutex::default(),
+            preparations: Flights::default(),
             checksums: firmware::Checksums::default(),
         }
     }
@@ -187,6 +197,7 @@ impl Files {
     #[must_use]
     pub fn path(attempt: &Attempt, item: Item, image: Option<&Image>) -> String {
         let Attempt { node, key, .. } = attempt;
+        let agent_key = attempt.agent_keys.first().map_or("", |key| key.expose());
         match item {
             Item::Script => "/boot.ipxe".to_owned(),
             // Some BMCs accept only addresses that end in `.iso`.
@@ -194,8 +205,11 @@ impl Files {
             Item::Firmware => format!("/{node}/{key}/firmware"),
             Item::Kernel => format!("/{node}/{key}/kernel"),
             Item::Ramdisk => format!("/{node}/{key}/ramdisk"),
-            Item::ConfigDrive => format!("/{node}/{key}/config-drive"),
-            Item::Image => format!("/{node}/{key}/images/{}", image.map_or("", Image::key)),
+            Item::ConfigDrive => format!("/{node}/{agent_key}/config-drive"),
+            Item::Image => format!(
+                "/{node}/{agent_key}/images/{}",
+                image.map_or("", Image::key)
+            ),
         }
     }
 
@@ -244,21 +258,24 @@ impl Files {
             let file = stored(Item::Firmware, self.firmware(&source, &file).await?, false);
             return Ok(self.send(node, peer, request, file));
         }
-        let attempt = self.attempts.find(node, key).await.ok_or_else(gone)?;
+        let attempt = self.attempts.find(node).await.ok_or_else(gone)?;
+        let is_boot = is_same(key, &attempt.key);
+        let mut agent_keys = attempt.agent_keys.iter();
+        let is_agent = agent_keys.any(|known| is_same(key, known.expose()));
         let accepts_gzip = accepts_gzip(request.headers());
         let file = match name {
-            ["boot.iso"] => medium(self.medium(&attempt).await?),
-            ["kernel"] => stored(
+            ["boot.iso"] if is_boot => medium(self.medium(&attempt).await?),
+            ["kernel"] if is_boot => stored(
                 Item::Kernel,
                 self.boots.file(&attempt.ramdisk.kernel).await?,
                 accepts_gzip,
             ),
-            ["ramdisk"] => stored(
+            ["ramdisk"] if is_boot => stored(
                 Item::Ramdisk,
                 self.boots.file(&attempt.ramdisk.ramdisk).await?,
                 accepts_gzip,
             ),
-            ["config-drive"] => {
+            ["config-drive"] if is_agent => {
                 let text = self.config_drive(&attempt).await?.ok_or_else(gone)?;
                 let bytes = text.len() as u64;
                 let open = move |start: u64| -> Box<dyn Read + Send> {
@@ -274,9 +291,13 @@ impl Files {
                     open: Box::new(open),
                 }
             }
-            // Whoever has no node has no image.
-            ["images", image] if !node.0.is_nil() => {
-                let image = self.images.find(image).ok_or_else(gone)?;
+            ["images", name] if is_agent => {
+                let image = self.image(self.attempts.record(node).ok_or_else(gone)?);
+                let image = image.await?;
+                // A name or tag means another image by now; the step is begun again.
+                if image.key() != *name {
+                    return Err(gone());
+                }
                 stored(Item::Image, image.stored(), accepts_gzip)
             }
             _ => return Err(gone()),
@@ -344,6 +365,22 @@ impl Files {
             *response.body_mut() = served.telling(reporter(fetch, Arc::clone(&self.watch)));
         }
         response
+    }
+
+    /// The image that a node names. Behind a virtual address this may not be its conductor, and has to
+    /// download it first. That goes on when the agent stops waiting, since it will ask again.
+    async fn image(&self, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
+        let mut is_new = false;
+        let preparation = self.preparations.join(node.id, || {
+            is_new = true;
+            let images = self.images.clone();
+            Box::pin(async move { images.prepare(&node).await })
+        });
+        if is_new {
+            tokio::spawn(preparation.clone());
+        }
+        let image = preparation.await;
+        image.map_err(|error| Refusal(StatusCode::BAD_GATEWAY, error.to_string()))
     }
 
     /// The script of the machine with these cards.

@@ -58,7 +58,7 @@ impl Draft {
             path,
             disk_bytes: self.written,
             used_at: AtomicU64::new(self.store.clock.wall().0),
-            file: self.file.try_clone()?,
+            file: Arc::new(self.file.try_clone()?),
         };
         let stored = self.store.insert(&self.path, stored)?;
         self.is_kept = true;

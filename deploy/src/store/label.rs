@@ -24,6 +24,10 @@ pub(crate) struct Label {
 }
 
 impl Label {
+    pub(super) fn has_content_of(&self, other: &Self) -> bool {
+        (&self.sha256, self.bytes, self.coding) == (&other.sha256, other.bytes, other.coding)
+    }
+
     pub(super) fn file_name(&self) -> String {
         let coding = match self.coding {
             Coding::Plain => "plain",

@@ -3,6 +3,8 @@
 //! What is known of a file stands in its name, so one rename makes it appear whole; what a killed process left half written
 //! is removed at the next start. A file goes when it is too old, or when room is needed and nobody uses it, the longest
 //! unused first. The disk never fills up: the Raft log may live on it, and a full disk stops a conductor.
+//!
+//! Files with the same content are hard links to one copy, which counts once.
 
 mod draft;
 mod label;
@@ -15,7 +17,7 @@ use baton_model::env::Clock;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -75,8 +77,9 @@ pub struct Stored {
     path: PathBuf,
     disk_bytes: u64,
     used_at: AtomicU64,
-    /// Open from the start, so that a reader keeps it even if a newer version takes its place.
-    file: File,
+    /// Open from the start, so that a reader keeps it even if a newer version takes its place. Files
+    /// with the same content share it.
+    file: Arc<File>,
 }
 
 impl Stored {
@@ -108,6 +111,7 @@ impl Store {
             io::Error::other(format!("{path} belongs to another process ({error})"))
         })?;
         let mut files = Files::default();
+        let mut by_inode = BTreeMap::new();
         for entry in fs::read_dir(&options.path)? {
             let path = entry?.path();
             if path.extension().is_some_and(|ending| ending == DRAFT) {
@@ -120,6 +124,7 @@ impl Store {
             };
             let file = File::open(&path)?;
             let metadata = file.metadata()?;
+            let file = Arc::clone(by_inode.entry(metadata.ino()).or_insert(Arc::new(file)));
             let age = metadata
                 .modified()?
                 .duration_since(UNIX_EPOCH)
@@ -210,11 +215,26 @@ impl Store {
         files.used = files.used.saturating_sub(bytes);
     }
 
-    /// Renames a draft and makes it known. Both in one hold of the lock: an older file may have the same name, and its removal
-    /// must not hit the new one.
-    fn insert(&self, draft: &Path, stored: Stored) -> io::Result<Arc<Stored>> {
+    /// Makes a draft known: renamed, or replaced by a link to a file with the same content. All in one
+    /// hold of the lock: an older file may have the same name, and its removal must not hit the new one.
+    fn insert(&self, draft: &Path, mut stored: Stored) -> io::Result<Arc<Stored>> {
         let mut files = self.lock();
-        fs::rename(draft, &stored.path)?;
+        let known = files.by_key.get(&stored.label.key);
+        if let Some(known) = known.filter(|known| known.label == stored.label) {
+            let now = stored.used_at.load(Ordering::Relaxed);
+            known.used_at.store(now, Ordering::Relaxed);
+            remove(draft);
+            return Ok(Arc::clone(known));
+        }
+        let mut all = files.by_key.values();
+        match all.find(|other| other.label.has_content_of(&stored.label)) {
+            // A file system without hard links keeps a copy.
+            Some(other) if fs::hard_link(&other.path, &stored.path).is_ok() => {
+                (stored.file, stored.disk_bytes) = (Arc::clone(&other.file), other.disk_bytes);
+                remove(draft);
+            }
+            Some(_) | None => fs::rename(draft, &stored.path)?,
+        }
         Ok(files.insert(stored))
     }
 
@@ -225,16 +245,26 @@ impl Store {
 
 impl Files {
     fn insert(&mut self, stored: Stored) -> Arc<Stored> {
-        self.used += stored.disk_bytes;
+        self.used += self.own_bytes(&stored);
         let stored = Arc::new(stored);
         let key = stored.label.key.clone();
         if let Some(old) = self.by_key.insert(key, Arc::clone(&stored)) {
-            self.used = self.used.saturating_sub(old.disk_bytes);
-            if old.path != stored.path {
-                remove(&old.path);
-            }
+            self.delete(&old);
         }
         stored
+    }
+
+    /// Deletes a file that is not listed any more.
+    fn delete(&mut self, stored: &Stored) {
+        self.used = self.used.saturating_sub(self.own_bytes(stored));
+        remove(&stored.path);
+    }
+
+    /// The space of a file that is not listed: none if a listed one shares its content.
+    fn own_bytes(&self, stored: &Stored) -> u64 {
+        let mut all = self.by_key.values();
+        let is_shared = all.any(|other| Arc::ptr_eq(&other.file, &stored.file));
+        if is_shared { 0 } else { stored.disk_bytes }
     }
 
     /// Removes the longest unused file of those that `may_go` allows. `false`: there is none.
@@ -250,11 +280,19 @@ impl Files {
             return false;
         };
         if let Some(stored) = self.by_key.remove(&key) {
-            self.used = self.used.saturating_sub(stored.disk_bytes);
-            remove(&stored.path);
+            self.delete(&stored);
         }
         true
     }
+}
+
+/// Whether a store has made this file. Its directory may be below one of `file_url_allowed_paths`, as
+/// in Ironic's defaults, and may also contain images of the operator.
+pub(crate) fn is_store_file(path: &Path) -> bool {
+    let name = path.file_name().and_then(|name| name.to_str());
+    let is_draft = path.extension().is_some_and(|ending| ending == DRAFT);
+    let is_own = is_draft || name.and_then(Label::parse).is_some();
+    is_own && path.with_file_name(LOCK).exists()
 }
 
 fn remove(path: &Path) {

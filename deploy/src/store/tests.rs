@@ -22,7 +22,7 @@ const MIB: u64 = 1 << 20;
 fn label(key: &str) -> Label {
     Label {
         key: key.into(),
-        sha256: "a".repeat(64).into(),
+        sha256: format!("{key:0>64}").into(),
         bytes: 7,
         kind: "raw".into(),
         coding: Coding::Plain,
@@ -125,5 +125,49 @@ fn names_say_all_and_others_are_left_alone() {
         &name.replace(".7.", ".07."),
     ] {
         assert_eq!(Label::parse(odd), None, "{odd}");
+    }
+}
+
+#[test]
+fn the_same_content_is_stored_once_and_stays_until_its_last_name_goes() {
+    let (dir, clock) = (tempfile::tempdir().unwrap(), Arc::new(Hand::default()));
+    let store = Store::open(options(dir.path()), clock.clone()).unwrap();
+    drop(put(&store, "a", MIB).unwrap());
+    for key in ["b", "b", "c"] {
+        let mut draft = store.draft().unwrap();
+        draft.write_all(&vec![1; 1 << 20]).unwrap();
+        let key = key.into();
+        drop(draft.keep(Label { key, ..label("a") }).unwrap());
+        assert_eq!(store.used(), MIB);
+    }
+    drop(store);
+    let first = dir.path().join(label("a").file_name());
+    assert_eq!(fs::metadata(&first).unwrap().nlink(), 3);
+
+    let store = Store::open(options(dir.path()), clock.clone()).unwrap();
+    assert_eq!(store.used(), MIB);
+    let held = store.get("b").unwrap();
+    clock.0.store(u64::MAX, Ordering::Relaxed);
+    store.clean_up();
+    assert!(!first.exists());
+    assert_eq!((store.used(), held.read_at(&mut [0], 0).unwrap()), (MIB, 1));
+    drop(held);
+    store.clean_up();
+    assert_eq!(store.used(), 0);
+}
+
+#[test]
+fn no_file_url_opens_a_file_of_the_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(options(dir.path()), Arc::new(Hand::default())).unwrap();
+    drop(put(&store, "a", MIB).unwrap());
+    let allowed = [dir.path().to_owned()];
+    let opens = |name: &str| crate::image::local::open(&dir.path().join(name), &allowed).is_ok();
+    for name in ["7.part", "debian.raw"] {
+        fs::write(dir.path().join(name), "content").unwrap();
+    }
+    assert!(opens("debian.raw"));
+    for name in ["7.part", &label("a").file_name()] {
+        assert!(!opens(name), "{name}");
     }
 }

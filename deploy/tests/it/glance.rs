@@ -110,6 +110,15 @@ async fn an_image_of_glance_is_fetched_and_checked_by_what_glance_says_of_it() {
     assert!(error.contains("set [glance]"), "{error}");
 }
 
+#[tokio::test]
+async fn the_checksum_of_an_image_in_glance_does_not_open_it() {
+    let (server, rig) = with(record()).await;
+    rig.prepare(json!({ "image_source": IMAGE })).await.unwrap();
+    let checksum = hex(&Sha512::digest(disk()));
+    let info = json!({ "image_source": server.url("/nothing"), "image_checksum": checksum });
+    refused(rig.prepare(info).await, "404");
+}
+
 /// The login may see every image, and whoever belongs to the project of a node can name any.
 #[tokio::test]
 async fn a_machine_gets_images_of_its_own_projects_only() {

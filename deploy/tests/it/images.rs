@@ -1,7 +1,8 @@
 //! Images from servers good and bad, as users name them, to what the agent would write.
 
 use super::file_server::{FileServer, Page};
-use super::rig::{Rig, hasty, hex, sha256};
+use super::rig::{Rig, hasty, hex, node, refused, sha256};
+use baton_config::sections::OciSection;
 use baton_deploy::web::WebOptions;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -51,6 +52,57 @@ async fn an_image_is_fetched_once_however_many_machines_and_mirrors_there_are() 
     ask(7).await.unwrap();
     assert_eq!(server.seen().len(), 1);
     assert!(rig.store.used() < 100_000, "zeros are not stored");
+}
+
+#[tokio::test]
+async fn the_source_of_one_project_never_stands_in_for_that_of_another() {
+    let disk = disk();
+    let server = FileServer::start([
+        ("/blue", Page::File(disk.clone())),
+        ("/red", Page::File(disk.clone())),
+        ("/silence", Page::Silence),
+    ])
+    .await;
+    let rig = Rig::new(hasty());
+    let prepare = async |project: Option<&str>, url: String| {
+        let mut node = node(&json!({ "image_source": url, "image_checksum": sha256(&disk) }));
+        node.lessee = project.map(Into::into);
+        rig.images.prepare(&node).await
+    };
+    let (red, blue) = (Some("red"), Some("blue"));
+    // The broken download begins first.
+    let (broken, good) = tokio::join!(
+        prepare(red, server.url("/silence")),
+        prepare(blue, server.url("/blue"))
+    );
+    refused(broken, "did not answer");
+    assert_eq!(good.unwrap().sha256(), sha256(&disk));
+    prepare(None, server.url("/blue")).await.unwrap();
+
+    refused(prepare(red, server.url("/nothing")).await, "404");
+    let nowhere = prepare(red, "file:///nothing".to_owned()).await;
+    refused(nowhere, "file_url_allowed_paths");
+    prepare(red, server.url("/red")).await.unwrap();
+    let requests = server.seen().len();
+    prepare(red, server.url("/red?signature=2")).await.unwrap();
+    assert_eq!(server.seen().len(), requests);
+    let store = std::fs::read_dir(rig.dir.path().join("store")).unwrap();
+    let largest = store.map(|file| file.unwrap().metadata().unwrap().len());
+    assert_eq!(Some(rig.store.used()), largest.max(), "one copy");
+}
+
+#[tokio::test]
+async fn what_a_released_version_has_stored_serves_the_operator_only() {
+    let (dir, sum) = (tempfile::tempdir().unwrap(), sha256(&disk()));
+    let name = format!("sha256-{sum}.{sum}.{}.raw.gz", disk().len());
+    std::fs::create_dir(dir.path().join("store")).unwrap();
+    std::fs::write(dir.path().join("store").join(name), "packed").unwrap();
+    let rig = Rig::in_directory(dir, hasty(), None, &OciSection::default());
+    let server = FileServer::start([]).await;
+    let mut node = node(&json!({ "image_source": server.url("/gone"), "image_checksum": sum }));
+    assert_eq!(rig.images.prepare(&node).await.unwrap().sha256(), sum);
+    node.owner = Some("red".into());
+    refused(rig.images.prepare(&node).await, "404");
 }
 
 #[tokio::test]

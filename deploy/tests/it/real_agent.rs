@@ -341,6 +341,7 @@ async fn deploy(rig: Rig, device: String) {
         node: NODE,
         name: None,
         key: "a-key".into(),
+        agent_keys: vec![Secret::new("of-the-agent".into())],
         ramdisk: RamdiskFiles {
             kernel: nothing.clone(),
             ramdisk: nothing,

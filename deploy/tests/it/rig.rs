@@ -47,6 +47,8 @@ pub(crate) struct Rig {
     pub(crate) images: Images,
     pub(crate) store: Arc<Store>,
     pub(crate) dir: TempDir,
+    /// The node whose image was prepared last.
+    pub(crate) record: Arc<Mutex<Arc<NodeRecord>>>,
 }
 
 /// Impatient, and with servers on this machine allowed.
@@ -78,8 +80,16 @@ impl Rig {
         glance: Option<Glance>,
         oci: &OciSection,
     ) -> Self {
+        Self::in_directory(tempfile::tempdir().unwrap(), web, glance, oci)
+    }
+
+    pub(crate) fn in_directory(
+        dir: TempDir,
+        web: WebOptions,
+        glance: Option<Glance>,
+        oci: &OciSection,
+    ) -> Self {
         let registries = Registries::new(oci, web.clone()).unwrap();
-        let dir = tempfile::tempdir().unwrap();
         let options = StoreOptions {
             reserve: 0,
             ..StoreOptions::new(dir.path().join("store"))
@@ -97,11 +107,13 @@ impl Rig {
             images,
             store,
             dir,
+            record: Arc::new(Mutex::new(Arc::new(node(&serde_json::json!({}))))),
         }
     }
 
     /// Prepares the image of this `instance_info`.
     pub(crate) async fn prepare(&self, info: Value) -> Result<Image, ImageError> {
+        *self.record.lock().unwrap() = Arc::new(node(&info));
         self.images.prepare(&node(&info)).await
     }
 
@@ -122,7 +134,7 @@ impl Rig {
             self.web.clone(),
             boots,
             self.images.clone(),
-            Arc::new(One(attempt)),
+            Arc::new(One(attempt, Arc::clone(&self.record))),
             Arc::new(move |fetch: Fetch| noted.lock().unwrap().push(fetch)),
         ));
         let listener = TcpListener::bind(address).await.unwrap();
@@ -169,16 +181,20 @@ impl Serving {
 }
 
 /// The records of a cluster with one node, whose port is `52:54:00:00:00:01`.
-struct One(Attempt);
+struct One(Attempt, Arc<Mutex<Arc<NodeRecord>>>);
 
 impl Attempts for One {
     fn volume_script(&self, _: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
         Box::pin(async { None })
     }
 
-    fn find(&self, node: NodeId, key: &str) -> BoxFuture<'_, Option<Attempt>> {
-        let found = node == self.0.node && key == &*self.0.key;
+    fn find(&self, node: NodeId) -> BoxFuture<'_, Option<Attempt>> {
+        let found = node == self.0.node;
         Box::pin(async move { found.then(|| self.0.clone()) })
+    }
+
+    fn record(&self, _: NodeId) -> Option<Arc<NodeRecord>> {
+        Some(Arc::clone(&self.1.lock().unwrap()))
     }
 
     fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>> {

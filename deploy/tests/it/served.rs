@@ -2,7 +2,7 @@
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
-use super::rig::{NODE, Rig, Serving, hasty, sha256};
+use super::rig::{NODE, Rig, Serving, hasty, node, sha256};
 use baton_deploy::boot::{BootFile, Parameters, RamdiskFiles};
 use baton_deploy::config_drive::ConfigDrive;
 use baton_deploy::serve::{Attempt, Files, Item};
@@ -11,9 +11,11 @@ use baton_model::json::Json;
 use baton_model::secret::Secret;
 use serde_json::json;
 use std::process::{Command, Output};
+use std::sync::Arc;
 use std::time::Duration;
 
 const KEY: &str = "c2l4dGVlbiByYW5kb20gYnl0ZXM";
+const AGENT_KEY: &str = "b25seSBmb3IgdGhlIGFnZW50";
 const TOKEN: &str = "dG9rZW4gb2YgdGhlIGFnZW50IGluIHRoZSBtYWNoaW5l";
 
 pub(super) fn attempt(server: &FileServer) -> Attempt {
@@ -22,6 +24,7 @@ pub(super) fn attempt(server: &FileServer) -> Attempt {
         node: NODE,
         name: Some("node-7".into()),
         key: KEY.into(),
+        agent_keys: vec![Secret::new(AGENT_KEY.into())],
         ramdisk: RamdiskFiles {
             kernel: file("/kernel"),
             ramdisk: file("/ramdisk"),
@@ -235,7 +238,7 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
         "/",
         "/x",
         "/..",
-        &path.replace(KEY, "guess"),
+        &path.replace(AGENT_KEY, "guess"),
         &format!("{path}x"),
         &drive.replace("drive", ""),
     ] {
@@ -245,6 +248,50 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
         ask(&serving, &path, &[&status[..], &["-X", "POST"]].concat()).await,
         b"405"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_opens_only_the_files_that_it_was_given_for() {
+    let (server, rig) = (files().await, Rig::new(hasty()));
+    let mut images = Vec::new();
+    for mark in [1, 2] {
+        let (mut disk, file) = (disk().to_vec(), rig.dir.path().join(format!("{mark}.raw")));
+        disk[5000] = mark;
+        std::fs::write(&file, disk).unwrap();
+        let info = json!({ "image_source": format!("file://{}", file.display()) });
+        images.push(rig.prepare(info).await.unwrap());
+    }
+    let attempt = attempt(&server);
+    let kernel = Files::path(&attempt, Item::Kernel, None);
+    let drive = Files::path(&attempt, Item::ConfigDrive, None);
+    // The node names the last one.
+    let [foreign, own] = [0, 1].map(|at| Files::path(&attempt, Item::Image, Some(&images[at])));
+    let serving = rig.serve("127.0.0.1:0", attempt).await;
+    for (path, expected) in [
+        (kernel, b"200"),
+        (drive.replace(AGENT_KEY, KEY), b"404"),
+        (drive, b"200"),
+        (own.replace(AGENT_KEY, KEY), b"404"),
+        (own, b"200"),
+        (foreign, b"404"),
+    ] {
+        let status = ask(&serving, &path, &["-o", "/dev/null", "-w", "%{http_code}"]).await;
+        assert_eq!(status, expected, "{path}");
+    }
+}
+
+/// A virtual address leads the agent to any conductor.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_conductor_serves_the_image_that_another_one_has_prepared() {
+    let server = FileServer::start([("/a.raw", Page::File(disk()))]).await;
+    let (owner, other) = (Rig::new(hasty()), Rig::new(hasty()));
+    let info = json!({ "image_source": server.url("/a.raw"), "image_checksum": sha256(&disk()) });
+    *other.record.lock().unwrap() = Arc::new(node(&info));
+    let image = owner.prepare(info).await.unwrap();
+    let attempt = attempt(&server);
+    let path = Files::path(&attempt, Item::Image, Some(&image));
+    let serving = other.serve("127.0.0.1:0", attempt).await;
+    assert!(ask(&serving, &path, &[]).await == disk());
 }
 
 #[tokio::test(flavor = "multi_thread")]

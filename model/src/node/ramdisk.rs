@@ -9,6 +9,7 @@ use super::record::NodeRecord;
 use crate::hardware::PowerDriver;
 use crate::json::Json;
 use crate::machine::{BootDevice, Flow};
+use crate::secret::is_same;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -246,6 +247,13 @@ impl Ramdisk {
         (is_free && !has_it).then_some(&self.token)
     }
 
+    /// The token, for the ISO image that baton makes. Not after a lookup: that boot has used the network, where the key of
+    /// its files is public, and its node may have got another boot interface since.
+    #[must_use]
+    pub fn token_for_medium(&self, node: &NodeRecord) -> Option<&str> {
+        (boots_iso(node) && !self.boot.was_looked_up).then_some(&self.token)
+    }
+
     pub(super) const fn boots(&self) -> u32 {
         self.boot.count
     }
@@ -344,15 +352,6 @@ impl Ramdisk {
 
 /// The answer to an agent that does not prove itself.
 pub(super) const NO_TOKEN: &str = "Invalid or missing agent token received.";
-
-/// Compares secrets in a time that does not tell how much of them is right.
-fn is_same(a: &str, b: &str) -> bool {
-    let differs = a
-        .bytes()
-        .zip(b.bytes())
-        .fold(0, |all, (a, b)| all | (a ^ b));
-    a.len() == b.len() && differs == 0
-}
 
 impl Boot {
     fn write(&self, info: &mut Map<String, Value>) {

@@ -1,10 +1,10 @@
-//! What the signed addresses of Swift and S3 have in common.
+//! What signed URLs have in common: those of Swift and S3, and those for agents.
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
 /// HMAC-SHA256.
-pub(super) fn sign(key: &[u8], text: &str) -> Vec<u8> {
+pub(crate) fn sign(key: &[u8], text: &str) -> Vec<u8> {
     let mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
     mac.chain_update(text).finalize().into_bytes().to_vec()
 }
