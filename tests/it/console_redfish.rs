@@ -160,7 +160,7 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
     dev.stop();
 }
 
-/// An SSH server that is started for each connection, with the user `admin`. It never runs as root.
+/// An SSH server that is started for each connection, with the users `admin` and `console`. It never runs as root.
 struct Server {
     dir: TempDir,
     listener: TcpListener,
@@ -183,6 +183,8 @@ impl Server {
             "echo 'admin:$5$salt$Gcm6FsVtF/Qa77ZKD.iwsJlCVPY0XSMgLJL0Hnww/c1':{user}:$(id -g)::/:/bin/sh >passwd
             echo admin:x:$(id -g): >group
             echo admin:{password}:sshd >passdb
+            echo console:x:{user}:$(id -g)::/:/bin/sh >>passwd
+            echo console:of-the-console:sshd >>passdb
             mkdir pam
             echo auth required /usr/lib/*/pam_wrapper/pam_matrix.so passdb=$PWD/passdb >pam/sshd
             printf '%s required pam_permit.so\n' account session >>pam/sshd
@@ -267,6 +269,26 @@ fn openssh_and_dropbear_serve_consoles_with_the_algorithms_of_bmcs() {
         node.has("problem", "has ended");
     }
     assert!(running[0].1.log().contains("Accepted keyboard-interactive"));
+    dev.stop();
+}
+
+#[test]
+fn a_rented_node_needs_a_separate_user_for_a_console_behind_the_shell() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, nodes) = dev(&data, "1", &["generic"]);
+    let node = &nodes[0];
+    let server = Server::of(node, "ed25519", "password");
+    let lessee = json!([{"op": "add", "path": "/lessee", "value": "blue"}]);
+    node.send("PATCH", "", &lessee);
+    node.open("redfish-ssh");
+    node.has("problem", "needs a separate BMC user");
+    assert!(server.listener.accept().is_err());
+
+    node.set(json!({"redfish_ssh_username": "console", "redfish_ssh_password": "of-the-console"}));
+    let _process = server.openssh("");
+    node.press("hello\r");
+    node.has("text", "HELLO");
+    assert!(server.log().contains("for console"), "{}", server.log());
     dev.stop();
 }
 

@@ -69,8 +69,7 @@ impl NodeActor {
         if record.login_refused.is_some() {
             return Err("the BMC has refused the login; correct driver_info".to_owned());
         }
-        let target = ConsoleTarget::parse(self.id, interface, &record.driver_info.to_map())
-            .map_err(|error| error.to_string())?;
+        let target = ConsoleTarget::parse(record, interface).map_err(|error| error.to_string())?;
         let state = self.shared.state.read();
         match MachineKey::of(self.id, &target.bmc())
             .and_then(|machine| state.rival(machine, self.id))

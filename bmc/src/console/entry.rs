@@ -5,6 +5,15 @@ use serde_json::Value;
 
 const SSH_PORT: u16 = 22;
 
+fn port_of(service: &Value) -> Option<u16> {
+    u16::try_from(service["Port"].as_u64()?).ok()
+}
+
+/// Whether this port and command go through the shell of the BMC.
+pub(super) fn uses_shell(offer: &Offer, port: u16, command: &str) -> bool {
+    !command.is_empty() || port == port_of(&offer.shell).unwrap_or(SSH_PORT)
+}
+
 /// Completes the port and the command of `driver_info`. An empty command means that the port is the console.
 pub(super) fn entry<'a>(
     offer: &'a Offer,
@@ -20,7 +29,6 @@ pub(super) fn entry<'a>(
     if serial["ServiceEnabled"] == false {
         return Err("SerialConsole.SSH is disabled in its settings");
     }
-    let port_of = |service: &Value| u16::try_from(service["Port"].as_u64()?).ok();
     let shell_port = port_of(shell).unwrap_or(SSH_PORT);
     // What the vendor data names leads to the first system.
     let usual = Some(&vendor.ssh).filter(|_| !offer.is_shared);
@@ -81,6 +89,10 @@ mod tests {
                 "{vendor} {}",
                 offer.serial
             );
+            if let Some((port, command)) = expected {
+                assert_eq!(uses_shell(&offer, port, command), port != 2200, "{vendor}");
+            }
+            assert!(uses_shell(&offer, 2022, ""));
             offer.is_shared = true;
             let is_guess = offer.serial.is_null() || vendor == "ilo";
             assert_eq!(

@@ -1,6 +1,6 @@
 //! The serial console over SSH: the connection, the host key and the login.
 
-use super::entry::entry;
+use super::entry::{entry, uses_shell};
 use super::logins::Login;
 use super::shell::{Failure, Shell};
 use super::tcp::interactive;
@@ -8,7 +8,7 @@ use crate::reconnect::keep_connected;
 use crate::redfish::RedfishClient;
 use crate::redfish::console::host;
 use baton_model::driver::console::SshTarget;
-use baton_model::driver::redfish::{RedfishTarget, VerifyCa};
+use baton_model::driver::redfish::VerifyCa;
 use baton_model::machine::BmcError;
 use baton_model::port::console::Terminal;
 use russh::client::{self, AuthResult, Config, Handle, KeyboardInteractiveAuthResponse as Asked};
@@ -78,21 +78,25 @@ async fn session(
         host(&target.redfish),
         redfish.consoles(&target.redfish).await?,
     );
+    let unsupported = |reason: &str| BmcError::Unsupported {
+        bmc: bmc.into(),
+        operation: "serial console",
+        reason: reason.into(),
+    };
     let (port, command) =
-        entry(&offer, target.port, target.command.as_deref()).map_err(|reason| {
-            BmcError::Unsupported {
-                bmc: bmc.into(),
-                operation: "serial console",
-                reason: reason.into(),
-            }
-        })?;
+        entry(&offer, target.port, target.command.as_deref()).map_err(unsupported)?;
+    if !target.may_use_shell && uses_shell(&offer, port, command) {
+        let reason = "it is opened through the shell of the BMC, so a node of a project or of Nova needs a separate BMC user \
+                      for it; set redfish_ssh_username and redfish_ssh_password";
+        return Err(unsupported(reason).into());
+    }
     let connected = timeout(STEP_MAX, connect(target, port)).await;
     let (mut ssh, _hangup) = connected.map_err(|_| format!("port {port} does not answer"))??;
-    let logged_in = timeout(STEP_MAX, log_in(&mut ssh, &target.redfish, login)).await;
+    let logged_in = timeout(STEP_MAX, log_in(&mut ssh, target, login)).await;
     if !logged_in.map_err(|_| "the login got no answer")?? {
         return Err(BmcError::Refused {
             bmc: bmc.into(),
-            username: target.redfish.username.clone().unwrap_or_default(),
+            username: target.username.as_str().into(),
             reason: "SSH login with a password".into(),
         }
         .into());
@@ -161,13 +165,10 @@ impl client::Handler for HostKey {
 /// Sends the password once at most, with one method: each refusal counts towards a lockout.
 async fn log_in(
     ssh: &mut Handle<HostKey>,
-    target: &RedfishTarget,
+    target: &SshTarget,
     login: Login<'_>,
 ) -> Result<bool, Failure> {
-    let (user, password) = (
-        target.username.as_deref().unwrap_or_default(),
-        &**target.password.expose(),
-    );
+    let (user, password) = (&*target.username, &**target.password.expose());
     let AuthResult::Failure {
         remaining_methods, ..
     } = ssh.authenticate_none(user).await?

@@ -3,9 +3,8 @@
 use super::ipmi::{self, IpmiTarget};
 use super::redfish::{self, RedfishTarget};
 use super::{BmcTarget, DriverInfoError, python};
-use crate::ids::NodeId;
+use crate::node::record::NodeRecord;
 use crate::secret::Secret;
-use serde_json::{Map, Value};
 use std::sync::Arc;
 
 /// The `console_interface` for serial over LAN. It has Ironic's name, although baton runs neither program.
@@ -30,8 +29,17 @@ pub const SSH_PROPERTIES: &[(&str, &str)] = &[
         the serial console, unless redfish_verify_ca is false.",
     ),
     (
+        "redfish_ssh_password",
+        "Password of redfish_ssh_username. Optional.",
+    ),
+    (
         "redfish_ssh_port",
         "SSH port of the serial console. Optional.",
+    ),
+    (
+        "redfish_ssh_username",
+        "BMC user for the serial console, instead of redfish_username. Required on a node of a project or of \
+        Nova, unless the port connects directly to the console.",
     ),
 ];
 
@@ -70,8 +78,15 @@ pub struct VncTarget {
 /// A serial console over SSH.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SshTarget {
-    /// Has the host and the login.
+    /// Has the host.
     pub redfish: Arc<RedfishTarget>,
+    /// `redfish_ssh_username`, else `redfish_username`
+    pub username: String,
+    /// The password of that user.
+    pub password: Secret<String>,
+    /// Whether the console may be opened through the shell of the BMC. Not with baton's own account where tenants use it:
+    /// no guard keeps them out of that shell for certain.
+    pub may_use_shell: bool,
     /// `redfish_ssh_port`
     pub port: Option<u16>,
     /// `redfish_ssh_command`
@@ -80,16 +95,20 @@ pub struct SshTarget {
     pub host_keys: Option<String>,
 }
 
+/// Whether others than operators use the machine: a project, or a user of Nova, whose instance has no allocation.
+const fn is_rented(node: &NodeRecord) -> bool {
+    node.owner.is_some()
+        || node.lessee.is_some()
+        || node.instance_uuid.is_some() && node.allocation_uuid.is_none()
+}
+
 impl ConsoleTarget {
     /// Reads the keys of this console interface.
     ///
     /// # Errors
     /// The first key that does not fit.
-    pub fn parse(
-        node: NodeId,
-        interface: &str,
-        info: &Map<String, Value>,
-    ) -> Result<Self, DriverInfoError> {
+    pub fn parse(record: &NodeRecord, interface: &str) -> Result<Self, DriverInfoError> {
+        let (node, info) = (record.id, &record.driver_info.to_map());
         let invalid = |key: &str, wanted: &str| {
             DriverInfoError::Invalid(format!(
                 "driver_info/{key} of node {node} must be {wanted}."
@@ -112,12 +131,28 @@ impl ConsoleTarget {
                 .transpose()
         };
         Ok(match interface {
-            SSH => Self::Ssh(Arc::new(SshTarget {
-                redfish: Arc::new(redfish::parse(node, info)?),
-                port: port("redfish_ssh_port")?,
-                command: text("redfish_ssh_command")?,
-                host_keys: text("redfish_ssh_host_key")?,
-            })),
+            SSH => {
+                let redfish = Arc::new(redfish::parse(node, info)?);
+                let own = redfish.username.as_deref().unwrap_or_default();
+                let (username, password) = match text("redfish_ssh_username")? {
+                    None => (own.to_owned(), redfish.password.expose().to_string()),
+                    Some(user) => {
+                        // An empty one would count towards a lockout.
+                        let key = "redfish_ssh_password";
+                        let missing = || invalid(key, "set together with redfish_ssh_username");
+                        (user, text(key)?.ok_or_else(missing)?)
+                    }
+                };
+                Self::Ssh(Arc::new(SshTarget {
+                    may_use_shell: !is_rented(record) || !username.eq_ignore_ascii_case(own),
+                    username,
+                    password: Secret::new(password),
+                    redfish,
+                    port: port("redfish_ssh_port")?,
+                    command: text("redfish_ssh_command")?,
+                    host_keys: text("redfish_ssh_host_key")?,
+                }))
+            }
             GRAPHICAL => {
                 let password = Secret::new(text("redfish_vnc_password")?.unwrap_or_default());
                 let vnc =
@@ -144,6 +179,47 @@ impl ConsoleTarget {
             Self::Ipmi(ipmi) => BmcTarget::Ipmi(ipmi.clone()),
             Self::Graphical(redfish, _) => BmcTarget::Redfish(redfish.clone()),
             Self::Ssh(ssh) => BmcTarget::Redfish(ssh.redfish.clone()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{NodeId, WallMs};
+    use crate::json::Json;
+    use uuid::Uuid;
+
+    #[test]
+    fn tenants_get_near_the_shell_of_a_bmc_only_with_a_separate_user() {
+        let ssh = |more: &str, edit: fn(&mut NodeRecord)| {
+            let mut node = NodeRecord::new(NodeId(Uuid::nil()), "redfish".into(), WallMs(0));
+            let info =
+                r#""redfish_address": "h", "redfish_username": "baton", "redfish_password": "a""#;
+            node.driver_info = Json::parse(&format!("{{{info}{more}}}")).expect("an object");
+            edit(&mut node);
+            match ConsoleTarget::parse(&node, SSH) {
+                Ok(ConsoleTarget::Ssh(ssh)) => {
+                    Some((ssh.password.expose().clone(), ssh.may_use_shell))
+                }
+                Ok(_) | Err(_) => None,
+            }
+        };
+        let login = |password: &str, may| Some((password.to_owned(), may));
+        assert_eq!(ssh("", |_| {}), login("a", true));
+        let rentals: [fn(&mut NodeRecord); 3] = [
+            |node| node.owner = Some("blue".into()),
+            |node| node.lessee = Some("blue".into()),
+            |node| node.instance_uuid = Some(Uuid::max()),
+        ];
+        for rent in rentals {
+            assert_eq!(ssh("", rent), login("a", false));
+            let user = |name| {
+                format!(r#", "redfish_ssh_username": "{name}", "redfish_ssh_password": "b""#)
+            };
+            assert_eq!(ssh(&user("console"), rent), login("b", true));
+            assert_eq!(ssh(&user("BATON"), rent), login("b", false));
+            assert_eq!(ssh(r#", "redfish_ssh_username": "console""#, rent), None);
         }
     }
 }

@@ -31,12 +31,23 @@ const REDFISH: &[&str] = &[
     "redfish_ssh_command",
 ];
 
+const SSH: &[&str] = &[
+    "redfish_address",
+    "redfish_system_id",
+    "redfish_verify_ca",
+    "redfish_ssh_username",
+    "redfish_ssh_host_key",
+    "redfish_ssh_port",
+    "redfish_ssh_command",
+];
+
 /// Each password with its target: the keys that say where it is sent, how that server is
 /// verified, and for which account, machine or command it is used.
 const TARGETS: &[(&str, &[&str])] = &[
     ("ipmi_password", IPMI),
     ("ipmi_hex_kg_key", IPMI),
     ("redfish_password", REDFISH),
+    ("redfish_ssh_password", SSH),
     (
         "redfish_vnc_password",
         &["redfish_address", "redfish_vnc_port"],
@@ -108,14 +119,21 @@ mod tests {
     #[test]
     fn a_password_is_removed_with_its_target() {
         let base = json!({"redfish_address": "bmc", "redfish_username": "u", "ipmi_username": "u"});
-        let (ipmi, redfish) = ("ipmi_hex_kg_key ipmi_password", "redfish_password");
+        let (ipmi, redfish) = (
+            "ipmi_hex_kg_key ipmi_password",
+            "redfish_password redfish_ssh_password",
+        );
         for (change, expected) in [
             (json!({"ipmi_address": "other"}), ipmi),
             (json!({"ipmi_username": "root"}), ipmi),
             (json!({"ipmi_target_address": "0x82"}), ipmi),
             (json!({"ipmi_protocol_version": "1.5"}), ipmi),
             (json!({"redfish_system_id": "/Systems/2"}), redfish),
-            (json!({"redfish_username": null}), redfish),
+            (json!({"redfish_username": null}), "redfish_password"),
+            (
+                json!({"redfish_ssh_username": "root"}),
+                "redfish_ssh_password",
+            ),
             (json!({"redfish_verify_ca": false}), redfish),
             (json!({"redfish_verify_ca": "/tmp/ca"}), redfish),
             (json!({"redfish_ssh_host_key": "SHA256:a"}), redfish),
@@ -123,7 +141,7 @@ mod tests {
             (json!({"redfish_vnc_port": 5901}), "redfish_vnc_password"),
             (
                 json!({"redfish_address": "http://bmc", "redfish_password": "p"}),
-                "redfish_vnc_password",
+                "redfish_ssh_password redfish_vnc_password",
             ),
         ] {
             assert_eq!(removed(&base, &change), expected, "{change}");

@@ -242,11 +242,7 @@ fn a_blade_has_no_console() {
     let info = r#"{"ipmi_address": "192.0.2.1", "ipmi_bridging": "single", "ipmi_target_channel": 0, "ipmi_target_address": "0x82"}"#;
     let mut blade = node("ipmi", info);
     blade.interfaces.console = "ipmitool-socat".into();
-    let told = crate::driver::console::ConsoleTarget::parse(
-        blade.id,
-        &blade.interfaces.console,
-        &blade.driver_info.to_map(),
-    );
+    let told = crate::driver::console::ConsoleTarget::parse(&blade, &blade.interfaces.console);
     let reason = told.expect_err("a blade").to_string();
     assert!(reason.contains("cannot be bridged"), "{reason}");
     assert_eq!(

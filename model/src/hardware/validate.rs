@@ -98,7 +98,7 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
     match (slot, name) {
         (Slot::Console, "ipmitool-shellinabox") => not_implemented(node, slot, name),
         (_, "ipmitool") => Validation::of(ipmi::parse(node.id, &info())),
-        (Slot::Console, "ipmitool-socat" | "redfish-ssh" | "redfish-graphical") => Validation::of(ConsoleTarget::parse(node.id, name, &info())),
+        (Slot::Console, "ipmitool-socat" | "redfish-ssh" | "redfish-graphical") => Validation::of(ConsoleTarget::parse(node, name)),
         (_, "redfish") => Validation::of(redfish::parse(node.id, &info())),
         (Slot::Boot, _) if boots_iso(node) => iso(node, provided, is_rescued(node)),
         (Slot::Rescue, "agent") if boots_iso(node) => iso(node, provided, true),

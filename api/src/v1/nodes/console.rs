@@ -163,12 +163,8 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
                 IPMI | SSH | GRAPHICAL if enabled => {
                     check_level(&cluster)?;
                     check_enabled(node, &cluster.options().enabled)?;
-                    ConsoleTarget::parse(
-                        node.id,
-                        &node.interfaces.console,
-                        &node.driver_info.to_map(),
-                    )
-                    .map_err(|error| ApiError::bad(error.to_string()))?;
+                    ConsoleTarget::parse(node, &node.interfaces.console)
+                        .map_err(|error| ApiError::bad(error.to_string()))?;
                 }
                 IPMI | SSH | GRAPHICAL | "fake" => {}
                 // Its interface was changed while it was enabled.
