@@ -40,6 +40,7 @@ pub use admin::{AdminApi, AdminToken, ApiPorts};
 pub use audit::check as check_audit_log;
 pub use cluster::Deps;
 pub use cluster::changes::Changes;
+pub use http::origin::DeployListener;
 pub use http::policy::{Case, Policy, PolicyError};
 pub use http::service::PublicApi;
 pub use listen::server::{ServeOptions, serve};

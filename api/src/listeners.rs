@@ -10,6 +10,7 @@ use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
 use crate::http::csrf::{name_of, refuse_foreign_page};
 use crate::http::identity::{Peer, is_public};
+use crate::http::origin::DeployListener;
 use crate::http::service::PublicApi;
 use crate::listen::server::{ServeOptions, serve};
 use crate::listen::tls::Certificate;
@@ -246,7 +247,8 @@ impl Listeners {
             let mut servers = vec![public_server, admin_server];
             if let (Some(address), Some(files)) = (config.deploy.listen, files) {
                 let agents = api.clone();
-                let answer = move |request: Request<Incoming>| {
+                let answer = move |mut request: Request<Incoming>| {
+                    request.extensions_mut().insert(DeployListener);
                     let (agents, files) = (agents.clone(), files.clone());
                     async move {
                         if is_public(request.uri().path()) {

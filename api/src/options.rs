@@ -48,6 +48,8 @@ pub struct ApiOptions {
     pub heartbeat_timeout: Duration,
     /// `[api]restrict_lookup`: agents find only nodes whose machine may run one.
     pub restrict_lookup: bool,
+    /// `[deploy]agent_networks`
+    pub agent_networks: Vec<String>,
     /// What nodes can use without naming it themselves.
     pub provided: Provided,
     /// `[auto_discovery]driver`, if that is enabled: machines without a node get one of this hardware type.
@@ -81,6 +83,7 @@ impl Default for ApiOptions {
             enabled: Enabled::default(),
             heartbeat_timeout: Duration::from_secs(300),
             restrict_lookup: true,
+            agent_networks: Vec::new(),
             provided: Provided::default(),
             discovery_driver: None,
             inspection: InspectionOptions::default(),
@@ -137,6 +140,7 @@ impl From<&Config> for ApiOptions {
             enabled: config.enabled(),
             heartbeat_timeout: *ramdisk_heartbeat_timeout,
             restrict_lookup: *restrict_lookup,
+            agent_networks: config.deploy.agent_networks.clone(),
             provided: config.provided(),
             inspection: config.inspector.options(),
             discovery_driver: config

@@ -124,7 +124,7 @@ impl Entry<'_> {
                 Ok(self.done())
             }
             Command::NodeDiscover(found) => self.discover(*found),
-            Command::NodeReport((node, collected)) => self.put_report(node, collected),
+            Command::NodeReport((node, collected)) => self.put_report(node, &collected),
             Command::Corrections(command) => Ok(self.decide_corrections(command)),
             #[cfg(feature = "next-version")]
             Command::NextVersion(text) => {
@@ -606,6 +606,9 @@ impl Entry<'_> {
 
     fn put(&mut self, mut record: NodeRecord) -> Reply {
         self.forget_report(&record);
+        for id in crate::object::volume::former_connectors(self.state, &record) {
+            self.remove_object(Kind::VolumeConnector, id);
+        }
         record.unfinished.job &= record.maintenance;
         let old = self.state.node(record.id);
         if old.is_none_or(|old| may_be_repaired(old, &record)) {

@@ -7,6 +7,7 @@ pub(crate) mod error;
 pub(crate) mod ident;
 pub(crate) mod identity;
 pub(crate) mod metrics;
+pub(crate) mod origin;
 pub(crate) mod out;
 pub(crate) mod patch;
 pub(crate) mod policy;

@@ -9,6 +9,7 @@ use crate::http::body::BODY_BYTES_MAX;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
+use crate::http::origin::Origin;
 use crate::http::query::parse_json;
 use crate::http::reply::Reply;
 use crate::resource::list::scan;
@@ -16,9 +17,9 @@ use baton_model::command::Command;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
-use baton_model::json::members;
+use baton_model::json::{Json, members};
 use baton_model::machine::Inventory;
-use baton_model::mask::{Audience, MASK, masked};
+use baton_model::mask::{Audience, MASK, mask};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::inspected::{Evidence, bmc_of, discovered};
 use baton_model::node::provision::ProvisionState;
@@ -36,12 +37,30 @@ const MACS_MAX: usize = 64;
 /// The version from which on agents have tokens.
 const TOKENS: u16 = 62;
 
+/// The keys of `properties`, `instance_info` and `driver_internal_info` that a lookup returns. Anybody can ask, and the agent gets
+/// the whole node with each command. But it looks the node up again before it writes an image, and then chooses the disk and its
+/// partition table by these (`hardware.py`, `get_os_install_device`; `utils.py`, `get_node_boot_mode`).
+const LOOKUP_KEYS: [&str; 4] = [
+    "root_device",
+    "skip_block_devices",
+    "capabilities",
+    "deploy_boot_mode",
+];
+
+fn for_lookup(field: &Json) -> Value {
+    let mut map = field.to_map();
+    map.retain(|key, _| LOOKUP_KEYS.contains(&key.as_str()));
+    let mut shown = Value::Object(map);
+    mask(&mut shown, Audience::Reader);
+    shown
+}
+
 fn nobody() -> ApiError {
     ApiError::not_found("Resource could not be found.")
 }
 
 /// `GET /v1/lookup`: the agent learns which node its machine is, and its token, once.
-pub(crate) async fn lookup(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
+pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&["addresses", "node_uuid"])?;
     let macs: Vec<String> = call
         .query
@@ -60,7 +79,9 @@ pub(crate) async fn lookup(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let node = find(&cluster, uuid, &macs).ok_or_else(nobody)?;
     let token = Ramdisk::of(&node)
         .and_then(|ramdisk| ramdisk.token_to_give(&node).map(str::to_owned))
-        .filter(|_| call.version.has(TOKENS));
+        .filter(|_| {
+            call.version.has(TOKENS) && origin.may_be_agent(&cluster.options().agent_networks)
+        });
     if token.is_some() {
         // Whoever asks second gets none, at whatever conductor.
         let id = node.id;
@@ -96,9 +117,9 @@ pub(crate) async fn lookup(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     Ok(Reply::of(&json!({
         "node": {
             "uuid": node.id,
-            "properties": masked(&node.properties, Audience::Reader),
-            "instance_info": masked(&node.instance_info, Audience::Reader),
-            "driver_internal_info": masked(&node.driver_internal_info, Audience::Reader),
+            "properties": for_lookup(&node.properties),
+            "instance_info": for_lookup(&node.instance_info),
+            "driver_internal_info": for_lookup(&node.driver_internal_info),
             "links": call.links(&format!("nodes/{}", node.id)),
         },
         "config": config,
@@ -172,8 +193,15 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
 
 /// `POST /v1/continue_inspection`: an agent sends the data of its collectors, and asks which node its machine is, since that may have
 /// no ports yet. The inventory of a node is not taken from here: it is read from the agent once that has shown its token.
-pub(crate) async fn continue_inspection(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
+pub(crate) async fn continue_inspection(
+    cluster: Handle,
+    origin: Origin,
+    call: Call,
+) -> Result<Reply, ApiError> {
     call.query.only(&["node_uuid"])?;
+    if !origin.may_be_agent(&cluster.options().agent_networks) {
+        return Err(nobody());
+    }
     cluster.fresh().await?;
     let uuid = call.query.get("node_uuid");
     let found = match uuid {
@@ -215,17 +243,18 @@ fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
 }
 
 async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Result<(), ApiError> {
-    let is_awaited = {
+    let collected = report::kept(collected(&call.body));
+    // During an upgrade, inspections go on without it.
+    let is_taken = {
         let state = cluster.state();
-        // During an upgrade, inspections go on without it.
-        state.level() >= 2 && report::is_awaited(state.objects(), node)
+        state.level() >= 2 && report::after(&state, node, &collected).is_some()
     };
-    if !is_awaited {
+    if !is_taken {
         return Ok(());
     }
     let change = Change {
         nodes: Vec::new(),
-        command: Command::NodeReport((node.id, report::kept(collected(&call.body)))),
+        command: Command::NodeReport((node.id, collected)),
     };
     cluster.propose(format!("node {}", node.id), &change).await
 }

@@ -1,6 +1,14 @@
 //! The calls of deploy agents.
 
 use crate::world::World;
+use baton_api::DeployListener;
+use baton_model::command::{Command, NodeChange};
+use baton_model::ids::NodeId;
+use baton_model::json::Json;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::Request;
+use serde_json::{Value, json};
 
 #[tokio::test]
 async fn an_agent_is_told_only_what_baton_decides() {
@@ -14,4 +22,58 @@ async fn an_agent_is_told_only_what_baton_decides() {
     // It would replace the settings of the ramdisk, also those that are empty here (`agent.py`, `process_lookup_data`).
     assert_eq!(config.get("agent_containers"), None);
     assert_eq!(config["enable_bios_bootloader_install"], true);
+}
+
+#[tokio::test]
+async fn a_lookup_shows_no_secret_and_gives_the_token_once_at_the_listener_for_machines() {
+    let world = World::with(|options| options.restrict_lookup = false);
+    let node = json!({
+        "driver": "ipmi", "boot_interface": "ipxe",
+        "properties": {"root_device": {"name": "/dev/sdb"}, "inject_files": ["of-blue"]},
+        "instance_info": {"image_source": "http://h/of-blue", "image_checksum": "of-blue", "capabilities": {"disk_label": "gpt"}},
+    });
+    let made = world.post("/v1/nodes", node).await.expect(201).json();
+    let id = made["uuid"].as_str().expect("a text");
+    let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}, "clean_steps": [{"args": {"value": "of-blue"}}]}"#;
+    let boot = NodeChange::InternalInfo(Json::parse(boot).expect("an object"));
+    world
+        .cluster
+        .act(NodeId(id.parse().expect("a uuid")), vec![boot]);
+
+    let path = format!("/v1/lookup?node_uuid={id}");
+    let found = world.get(&path).await.expect(200).json();
+    assert_eq!(found["config"]["agent_token"], "******");
+    assert!(!found.to_string().contains("of-"), "{found}");
+    assert_eq!(
+        found["node"]["properties"]["root_device"]["name"],
+        "/dev/sdb"
+    );
+    assert_eq!(
+        found["node"]["instance_info"]["capabilities"]["disk_label"],
+        "gpt"
+    );
+    for token in ["of-the-agent", "******"] {
+        let request = Request::get(&path)
+            .header("x-openstack-ironic-api-version", "1.62")
+            .extension(DeployListener)
+            .body(Full::new(Bytes::new()));
+        let response = world.api.handle(request.expect("a valid request")).await;
+        let body = response.into_body().collect().await.expect("in memory");
+        let found: Value = serde_json::from_slice(&body.to_bytes()).expect("JSON");
+        assert_eq!(found["config"]["agent_token"], token);
+    }
+}
+
+#[tokio::test]
+async fn the_port_of_the_api_takes_no_inspection_data() {
+    let world = World::with(|options| options.discovery_driver = Some("ipmi".into()));
+    let data = json!({"inventory": {"interfaces": [{"name": "eth0", "mac_address": "52:54:00:00:00:01"}], "memory": {"physical_mb": 4096}}});
+    let path = "/v1/continue_inspection";
+    world.post(path, data.clone()).await.expect(404);
+    let request = Request::post(path)
+        .extension(DeployListener)
+        .body(Full::new(Bytes::from(data.to_string())));
+    world.cluster.apply(Command::RaiseLevel(2));
+    let response = world.api.handle(request.expect("a valid request")).await;
+    assert_eq!(response.status(), 200);
 }

@@ -144,6 +144,41 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
 }
 
 #[tokio::test]
+async fn the_volume_connectors_of_a_project_go_with_its_lease() {
+    let world = ruled("").await;
+    let level = baton_model::command::Command::RaiseLevel(3);
+    world.cluster.apply(level);
+    let id = node(&world, ADMIN, json!({"owner": "green", "lessee": "blue"})).await;
+    let off = baton_model::node::power::PowerState::Off;
+    world.power(NodeId(id.parse().expect("a uuid")), off);
+    let (blue, green) = ("manager,member,reader@blue", "manager,member,reader@green");
+    let (all, lessee) = ("/v1/volume/connectors", format!("/v1/nodes/{id}"));
+    for (who, name) in [(ADMIN, "operator"), (green, "owner"), (blue, "lessee")] {
+        let body = json!({"node_uuid": id, "type": "iqn", "connector_id": name});
+        let made = ask(&world, who, Method::POST, all, body).await;
+        let made = made.expect(201).json();
+        assert!(!made.to_string().contains("authors"), "{made}");
+        // A remark changes nothing about whose it is.
+        let remark = json!([{"op": "add", "path": "/extra/a", "value": 1}]);
+        let path = format!("{all}/{}", made["uuid"].as_str().expect("a uuid"));
+        let other = if who == blue { ADMIN } else { blue };
+        ask(&world, other, Method::PATCH, &path, remark)
+            .await
+            .expect(200);
+    }
+    let red = json!([{"op": "add", "path": "/lessee", "value": "red"}]);
+    ask(&world, ADMIN, Method::PATCH, &lessee, red)
+        .await
+        .expect(200);
+    let left = ask(&world, ADMIN, Method::GET, all, Value::Null)
+        .await
+        .json();
+    let left = left["connectors"].as_array().expect("a list").iter();
+    let left: Vec<_> = left.map(|one| &one["connector_id"]).collect();
+    assert_eq!(left, ["operator", "owner"]);
+}
+
+#[tokio::test]
 async fn steps_can_be_left_to_runbooks() {
     let world = ruled(
         "baremetal:node:set_provision_state:clean_steps: '!'\n\

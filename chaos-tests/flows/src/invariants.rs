@@ -197,6 +197,12 @@ impl Checker {
             self.jobs.clear();
             self.has_image = false;
         }
+        if from == State::Deleting && node.provision_state != State::Error {
+            // Only a node of no project may keep a medium that its BMC refuses to eject.
+            let may_keep = self.eject_was_refused && node.owner.is_none() && node.lessee.is_none();
+            let is_empty = machine.medium().is_none() || may_keep;
+            Invariant::NothingLeft.ensure(is_empty, "a medium has outlasted the undeployment")?;
+        }
         match node.provision_state {
             State::Available if is_real && node.automated_clean.unwrap_or(self.cleans) => {
                 Invariant::Cleaned.ensure(!self.has_tenant_data, "the disks were not erased")

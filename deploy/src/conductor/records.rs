@@ -93,7 +93,7 @@ impl Records {
                 }
             }
         };
-        let ramdisk = Ramdisk::of(node);
+        let (ramdisk, level) = (Ramdisk::of(node), self.state.read().level());
         let append = info.get("kernel_append_params").and_then(Value::as_str);
         let append = append.map(|text| text.replace("%default%", &self.options.append));
         let mut append = append.unwrap_or_else(|| self.options.append.to_string());
@@ -107,7 +107,7 @@ impl Records {
             node: node.id,
             name: node.name.clone(),
             key: ramdisk.as_ref().map_or("", Ramdisk::files_token).into(),
-            agent_keys: self.agent_keys(node),
+            agent_keys: agent_keys(node, level),
             ramdisk: RamdiskFiles {
                 kernel: file("kernel", &self.options.kernel)?,
                 ramdisk: file("ramdisk", &self.options.ramdisk)?,
@@ -129,20 +129,6 @@ impl Records {
                 .map(|drive| ConfigDrive::read(&drive).map_err(|error| error.to_string()))
                 .transpose()?,
         })
-    }
-
-    /// The keys of image and config drive. The one of the agent follows from its token, so all conductors know it.
-    fn agent_keys(&self, node: &NodeRecord) -> Vec<Secret<Box<str>>> {
-        let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
-        let Some(ramdisk) = Ramdisk::of(node).filter(|_| is_deployment) else {
-            return Vec::new();
-        };
-        let own = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
-        // Older versions know only the key of the boot, and a virtual address may lead to any conductor.
-        let is_upgraded = self.state.read().level() >= 3;
-        let former = (!is_upgraded).then(|| ramdisk.files_token());
-        let keys = former.into_iter().chain([own.as_str()]);
-        keys.map(|key| Secret::new(key.into())).collect()
     }
 
     /// What a machine boots that no node has: the agent, which then tells what the machine is made of.
@@ -186,6 +172,19 @@ impl Records {
             ports: ports.collect(),
         }
     }
+}
+
+/// The keys of image and config drive. The one of the agent follows from its token, so all conductors know it.
+fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
+    let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
+    let Some(ramdisk) = Ramdisk::of(node).filter(|_| is_deployment) else {
+        return Vec::new();
+    };
+    let own = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
+    // Older versions know only the key of the boot, and a virtual address may lead to any conductor.
+    let former = (level < 3).then(|| ramdisk.files_token());
+    let keys = former.into_iter().chain([own.as_str()]);
+    keys.map(|key| Secret::new(key.into())).collect()
 }
 
 /// What a node says about its networks, for machines that get no address by DHCP.
@@ -236,5 +235,45 @@ impl Attempts for Records {
             .filter(|node| Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none()))
             .and_then(|node| self.attempt(&node).ok());
         Box::pin(async move { attempt })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::ids::WallMs;
+
+    fn deploying(token: &str) -> NodeRecord {
+        let mut node = NodeRecord::new(NodeId(Uuid::from_u128(7)), "redfish".into(), WallMs(0));
+        let boot = format!(
+            r#"{{"agent_secret_token": "{token}", "agent_boot": {{"files_token": "public"}}}}"#
+        );
+        node.driver_internal_info = Json::parse(&boot).unwrap();
+        node.provision_state = ProvisionState::WaitCallBack;
+        node
+    }
+
+    #[test]
+    fn the_key_of_the_script_opens_the_config_drive_only_until_all_conductors_are_upgraded() {
+        let mut node = deploying("a");
+        let [own] = &agent_keys(&node, 3)[..] else {
+            panic!("one key");
+        };
+        let public = Secret::new("public".into());
+        assert!(*own != public && !agent_keys(&deploying("b"), 3).contains(own));
+        assert_eq!(agent_keys(&node, 2), [public, own.clone()]);
+        // The record has the config drive for as long as the instance lives.
+        node.provision_state = ProvisionState::RescueWait;
+        assert_eq!(agent_keys(&node, 3), []);
+    }
+
+    #[test]
+    fn no_medium_has_a_token_that_was_looked_up() {
+        let mut node = deploying("a");
+        node.interfaces.boot = "redfish-virtual-media".into();
+        let ramdisk = Ramdisk::of(&node).unwrap();
+        assert_eq!(ramdisk.token_for_medium(&node), Some("a"));
+        node.driver_internal_info = ramdisk.after_lookup(&node);
+        assert_eq!(Ramdisk::of(&node).unwrap().token_for_medium(&node), None);
     }
 }

@@ -5,6 +5,7 @@
 //! store then keeps equal content once.
 
 use crate::web::WebAddress;
+use baton_model::authority::authors;
 use baton_model::node::record::NodeRecord;
 use data_encoding::HEXLOWER;
 use serde_json::json;
@@ -17,10 +18,10 @@ impl Scope {
     /// For a local file without a checksum, which is opened at each deployment.
     pub(super) const OPERATOR: Self = Self(None);
 
-    /// For a source that a user has described: the project that deploys, and all that could have
-    /// written the description.
+    /// For a source that a user has described: the project that has named it, and all that could have
+    /// written its checksum.
     pub(super) fn of_projects(node: &NodeRecord) -> Self {
-        let tenant = node.tenant().0;
+        let tenant = authors::of_image(node).0;
         let is_operator = tenant.is_empty() && node.owner.is_none() && node.lessee.is_none();
         Self((!is_operator).then(|| json!([tenant, node.owner, node.lessee]).to_string()))
     }

@@ -3,7 +3,7 @@
 use super::Entry;
 use crate::command::{PortEdit, Refusal, Reply};
 use crate::ids::{Epoch, NodeId, Revision};
-use crate::inspection::report::{self, Report};
+use crate::inspection::report;
 use crate::json::Json;
 use crate::machine::FoundPort;
 use crate::node::edit::Refused;
@@ -263,13 +263,9 @@ impl Entry<'_> {
         }
     }
 
-    pub(super) fn put_report(&mut self, node: NodeId, collected: Json) -> Result<Reply, Refusal> {
-        if report::is_awaited(self.state.objects(), &self.record(node)?) {
-            let report = Report {
-                collected,
-                ..Report::default()
-            };
-            self.put_findings(node, Kind::Report, &report.body());
+    pub(super) fn put_report(&mut self, node: NodeId, collected: &Json) -> Result<Reply, Refusal> {
+        if let Some(body) = report::after(self.state, &self.record(node)?, collected) {
+            self.put_findings(node, Kind::Report, &body);
         }
         Ok(self.done())
     }

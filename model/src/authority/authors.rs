@@ -19,6 +19,7 @@ const AUTHORS: &str = "authors";
 
 const IMAGE: &str = "instance_info/image_source";
 const VOLUME: &str = "volume_id";
+const CONNECTOR: &str = "connector_id";
 
 /// Keys of `driver_info` that name a network for the ramdisk.
 pub const NETWORK_KEYS: [&str; 5] = [
@@ -63,13 +64,18 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
     all
 }
 
-/// To move a volume target to another node is to name its volume anew.
+/// To move a volume target or connector to another node is to name its volume or initiator anew.
 pub(super) fn volume_values(object: &Object) -> Values {
-    if object.kind != Kind::VolumeTarget {
-        return Values::new();
-    }
-    let value = json!([object.body.to_map().get(VOLUME), object.node]);
-    Values::from([(VOLUME.to_owned(), value)])
+    let body = || Value::Object(object.body.to_map());
+    let (path, value) = match object.kind {
+        Kind::VolumeTarget => (VOLUME, json!([body()[VOLUME], object.node])),
+        Kind::VolumeConnector => (
+            CONNECTOR,
+            json!([body()[CONNECTOR], body()["type"], object.node]),
+        ),
+        _ => return Values::new(),
+    };
+    Values::from([(path.to_owned(), value)])
 }
 
 /// FNV-1a, cut to 16 bits for a secret so that it reveals nothing. It only has to notice a change
@@ -186,6 +192,13 @@ pub fn of_volume(node: &NodeRecord, target: &Object) -> Tenant {
     let authors = Authors::of_object(target);
     let author = authors.get(&volume_values(target), VOLUME);
     author.map_or_else(|| tenant_without_author(node), |by| tenant(node, by))
+}
+
+/// Whether a volume connector was written by a project that has lost the node.
+pub(crate) fn is_of_former_project(node: &NodeRecord, connector: &Object) -> bool {
+    let authors = Authors::of_object(connector);
+    let author = authors.get(&volume_values(connector), CONNECTOR);
+    author.is_some_and(|by| tenant(node, by) == Tenant::nobody())
 }
 
 /// Whether `image_pull_secret` of `field` may be sent to the registry that `image_source` names. A

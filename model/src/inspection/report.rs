@@ -10,6 +10,7 @@ use crate::node::provision::ProvisionState;
 use crate::node::ramdisk::Ramdisk;
 use crate::node::record::NodeRecord;
 use crate::object::{BODY_BYTES_MAX, Kind, Object, Objects};
+use crate::state::ClusterState;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::sync::Arc;
@@ -20,6 +21,9 @@ use std::sync::Arc;
 pub(crate) struct Report {
     /// What the agent has sent besides its inventory and logs.
     pub(crate) collected: Json,
+    /// Another report of the same boot was different, so one of them is not the agent's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_conflict: bool,
     /// What rules want called, now that the findings are stored.
     pub(crate) calls: Vec<WebCall>,
     /// What they change of the node after these calls.
@@ -64,12 +68,27 @@ pub const fn is_inspected(node: &NodeRecord) -> bool {
     )
 }
 
-/// Whether a report is taken. The agent sends it without its token, so only the first one of a boot is.
+/// The body of a node's report once these data have come; `None` if they change nothing. The agent sends them before it has a
+/// token, so nobody knows which of two different ones are its own. Later ones are ignored.
 #[must_use]
-pub fn is_awaited(objects: &Objects, node: &NodeRecord) -> bool {
-    is_inspected(node)
-        && Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none())
-        && objects.get(Kind::Report, node.id.0).is_none()
+pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Option<Json> {
+    Ramdisk::of(node).filter(|ramdisk| is_inspected(node) && ramdisk.url.is_none())?;
+    let report = match state.objects().get(Kind::Report, node.id.0) {
+        None => Report {
+            collected: collected.clone(),
+            ..Report::default()
+        },
+        Some(first) => {
+            let first = Report::among(std::slice::from_ref(first));
+            // Older versions keep the first one.
+            let is_conflict = state.level() >= 3 && first.collected.to_map() != collected.to_map();
+            (is_conflict && !first.has_conflict).then_some(Report {
+                has_conflict: true,
+                ..first
+            })?
+        }
+    };
+    Some(report.body())
 }
 
 /// Whether this change of a node ends the use of its report.

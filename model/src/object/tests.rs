@@ -386,3 +386,27 @@ fn an_instance_that_goes_takes_its_vifs_along() {
     assert_eq!(port.body.as_str(), r#"{"internal_info":{"other":1}}"#);
     assert_eq!(port.revision, Revision(2));
 }
+
+#[test]
+fn an_instance_keeps_the_connector_of_a_former_lessee_until_it_is_undeployed() {
+    use crate::node::provision::Verb;
+    let mut world = World::new();
+    world.done(Command::RaiseLevel(3));
+    let node = world.node(1, |node| {
+        (node.provision_state, node.lessee) = (ProvisionState::Active, Some("blue".into()));
+    });
+    let body = r#"{"type":"iqn","connector_id":"iqn.blue"}"#;
+    let mut command = create(object(Kind::VolumeConnector, 10, Some(node), body));
+    assert!(crate::authority::attribute(&world.state, &mut command, Some("blue")).is_empty());
+    world.done(command);
+    let step = |verb| NodeChange::Provision { verb, target: None };
+    for (change, count) in [
+        (NodeChange::Edit(NodeEdit::Lessee(None)), 1),
+        (step(Verb::Delete), 1),
+        (step(Verb::Clean), 0),
+    ] {
+        world.act(node, vec![change]);
+        let objects = world.state.objects();
+        assert_eq!(objects.count_of_node(node, Kind::VolumeConnector), count);
+    }
+}

@@ -6,12 +6,14 @@ use crate::hardware::Provided;
 use crate::ids::NodeId;
 use crate::json::Json;
 use crate::machine::Tenant;
+use crate::node::provision::ProvisionState;
 use crate::node::ramdisk::boots_from_volume;
 use crate::node::record::NodeRecord;
 use crate::secret::Secret;
 use crate::state::ClusterState;
 use serde_json::{Map, Value, json};
 use std::net::Ipv6Addr;
+use uuid::Uuid;
 
 /// The port of iSCSI (RFC 7143).
 const PORT: u16 = 3260;
@@ -78,6 +80,27 @@ pub fn connector(state: &ClusterState, node: NodeId) -> Map<String, Value> {
     all.insert("multipath".to_owned(), (all.len() > 1).into());
     all.insert("host".to_owned(), node.to_string().into());
     all
+}
+
+/// The volume connectors that go with this change of a node: those of projects that are neither its owner nor its lessee any
+/// more. The next tenant's volumes would be exported to them. An instance keeps them until it is undeployed.
+pub(crate) fn former_connectors(state: &ClusterState, new: &NodeRecord) -> Vec<Uuid> {
+    use ProvisionState::{Available, Deleting, Enroll, Error, Manageable};
+    let is_free = |node: &NodeRecord| {
+        matches!(
+            node.provision_state,
+            Enroll | Manageable | Available | Error
+        )
+    };
+    let has_no_instance = state.node(new.id).is_some_and(|old| {
+        is_free(old) || old.provision_state == Deleting && new.provision_state != Deleting
+    });
+    if state.level() < 3 || !has_no_instance && !is_free(new) {
+        return Vec::new();
+    }
+    let all = state.objects().of_node(new.id, Kind::VolumeConnector, None);
+    let former = all.filter(|connector| authors::is_of_former_project(new, connector));
+    former.map(|connector| connector.id).collect()
 }
 
 /// Whether the volumes of a node are all that its deployment needs.

@@ -143,6 +143,11 @@ impl Machine {
         self.hanging_boots = count;
     }
 
+    /// A tenant has put a medium into its virtual drive.
+    pub fn insert_medium(&mut self, url: &str) {
+        self.medium = Some(url.into());
+    }
+
     /// Everything that has happened to it, the oldest first.
     #[must_use]
     pub fn journal(&self) -> &[(Mono, Event)] {

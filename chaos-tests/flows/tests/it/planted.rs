@@ -111,6 +111,11 @@ fn each_invariant_finds_its_planted_bug() {
         (Bug::SkipErase, &undeploy, Cleaned),
         (Bug::SkipImage, &deploy, Active),
         (Bug::KeepMedium, &deploy, Active),
+        (
+            Bug::KeepMedium,
+            &scenarios::undeploy_with_medium(),
+            NothingLeft,
+        ),
         (Bug::KeepToken, &service, Active),
         (Bug::NoRestart, &always_on, Active),
         (Bug::SendJobTwice, &firmware, JobOnce),

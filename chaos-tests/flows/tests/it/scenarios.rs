@@ -152,6 +152,14 @@ pub(crate) fn undeploy() -> Scenario {
     )
 }
 
+/// The machine boots from the network, so baton itself never uses the drive.
+pub(crate) fn undeploy_with_medium() -> Scenario {
+    let name = "undeploy with a tenant's medium";
+    flow(name, State::Active, verb(Verb::Delete), State::Available)
+        .node(|node| (node.interfaces.boot, node.lessee) = ("ipxe".into(), Some("blue".into())))
+        .prepared(|machine| machine.insert_medium("http://192.0.2.7/of-blue.iso"))
+}
+
 pub(crate) fn service(name: &str, steps: &[&str], goal: State) -> Scenario {
     flow(name, State::Active, with_steps(Verb::Service, steps), goal)
 }
@@ -265,6 +273,7 @@ pub(crate) fn instances() -> Vec<Scenario> {
             Available,
         )
         .node(|node| node.automated_clean = Some(false)),
+        undeploy_with_medium(),
         flow("rescue, undeploy", Active, rescue(), Available).when(Rescue, verb(Verb::Delete)),
         service("service, hold, other steps", &held, Active)
             .when(ServiceHold, with_steps(Verb::Service, &["power.power_on"])),

@@ -67,6 +67,26 @@ impl<const ARE_ALIASES: bool> Kind for Devices<ARE_ALIASES> {
     }
 }
 
+/// An IP network.
+#[derive(Debug)]
+pub struct Subnet;
+
+impl Kind for Subnet {
+    type Type = String;
+    fn describe() -> String {
+        "network `10.0.0.0/24`".to_owned()
+    }
+    fn read(raw: &Raw) -> Result<Self::Type, Misfit> {
+        match raw {
+            Raw::Text(text) if is_in("::", text).is_ok() => Ok(text.clone()),
+            _ => Err(not_a::<Self>()),
+        }
+    }
+    fn write(subnet: &Self::Type) -> Raw {
+        Raw::Text(subnet.clone())
+    }
+}
+
 /// An IP network, and the physical network that it is in.
 #[derive(Debug)]
 pub struct NamedSubnet;

@@ -9,7 +9,7 @@ mod transport_url;
 mod vlans;
 
 pub use durations::{Interval, Millis, Seconds};
-pub use inspection::{Devices, NamedSubnet};
+pub use inspection::{Devices, NamedSubnet, Subnet};
 pub use notations::{FakeDelay, Group, HostPort, Peer, PortRange};
 pub(crate) use transport_url::AMQP_NAME_MAX;
 pub use transport_url::{TransportHost, TransportUrl};

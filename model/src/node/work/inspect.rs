@@ -121,7 +121,13 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
             options.add_ports = AddPorts::Connected;
         }
     }
-    let collected = &Report::among(objects).collected;
+    let report = Report::among(objects);
+    if report.has_conflict {
+        let text = "two different sets of collector data came for one boot, so another host may have sent one of them; inspect \
+                    the node again, and see `agent_networks` in [deploy]";
+        return Next::Fail(text.to_owned());
+    }
+    let collected = &report.collected;
     let evidence = Evidence {
         options: &options,
         objects,

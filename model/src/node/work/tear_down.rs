@@ -1,14 +1,17 @@
 //! Undeployment, `deleting` to `cleaning`: the machine is switched off and its instance forgotten.
 
-use super::{LockEntry, Next, NodeView, Rules, Step, StepAnswer, WorkKind, agent, by};
+use super::{
+    LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, by,
+};
 use crate::command::{LimitedWork, NodeChange};
 use crate::console;
 use crate::hardware::{PowerDriver, Slot, Validation, fake, validate};
 use crate::json::Json;
-use crate::machine::{Answer, Call, Network};
+use crate::machine::{Answer, BmcCommand, BmcError, Call, Network};
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::Verb;
+use crate::node::ramdisk::BootWay;
 use crate::node::record::NodeRecord;
 use crate::node::steps::end_lease;
 
@@ -28,6 +31,16 @@ fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
         by(Verb::Clean),
     ]);
     Next::Note(changes)
+}
+
+/// Empties all virtual drives, whatever the boot interface: users can insert media too. Where that may have been a project, a BMC
+/// that keeps one fails the undeployment.
+fn eject_all(node: &NodeRecord) -> Option<Step> {
+    let has_drives =
+        PowerDriver::of(node) == PowerDriver::Redfish || BootWay::of(node) == Some(BootWay::Media);
+    let has_project = node.owner.is_some() || node.lessee.is_some();
+    let step = if has_project { Step::Send } else { Step::Try };
+    has_drives.then(|| step(BmcCommand::EjectMedia(None)))
 }
 
 impl WorkKind for TearDown {
@@ -76,10 +89,18 @@ impl WorkKind for TearDown {
         }
         // Cleaning will not know any more what the instance has asked for.
         steps.extend(agent::firmware(view.node, false));
-        steps.extend(agent::eject(view.node));
+        steps.extend(eject_all(view.node));
         steps.extend(agent::connect(view, Network::Nothing));
         steps.extend(agent::reboot_if_running(view));
         Ok(Next::Do(steps))
+    }
+
+    /// A BMC without virtual drives has nothing to eject.
+    fn refused(&self, _: NodeView<'_>, refusal: NotTaken<'_>) -> Remedy {
+        match (refusal.command, refusal.error.bmc()) {
+            (BmcCommand::EjectMedia(_), Some(BmcError::Unsupported { .. })) => Remedy::GoOn,
+            _ => Remedy::None,
+        }
     }
 
     fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {

@@ -311,6 +311,29 @@ fn the_first_report_of_the_last_boot_counts() {
 }
 
 #[test]
+fn two_different_reports_fail_an_inspection_and_a_repeated_one_does_not() {
+    for (second, state) in [
+        ("Ethernet0", ProvisionState::Manageable),
+        ("Ethernet48", ProvisionState::InspectFailed),
+    ] {
+        let mut world = World::with_agent(|_| {});
+        world.state.raise_level(3);
+        world.inspect();
+        world.advance(Duration::from_secs(5));
+        for port in ["Ethernet0", second, "Ethernet0"] {
+            let sent = deployment::object(json!({"port": port}));
+            world.commit(Command::NodeReport((NODE, sent)));
+        }
+        world.agent_calls();
+        world.advance(Duration::from_secs(5));
+        assert_eq!(world.state(), state, "{}", world.last_error());
+        let has_failed = state == ProvisionState::InspectFailed;
+        assert_eq!(world.last_error().contains("two different"), has_failed);
+        assert_eq!(world.stored(Kind::Inventory).is_none(), has_failed);
+    }
+}
+
+#[test]
 fn a_machine_boots_the_ramdisk_of_the_site_and_stays_on_if_that_is_configured() {
     let mut world = World::with_agent(|node| {
         node.interfaces.boot = "pxe".into();

@@ -1,0 +1,79 @@
+//! [`Origin`]: whether a request can be that of a deploy agent which has no token yet.
+//!
+//! A machine that boots from the network has no secret, and each former tenant knows its MAC addresses.
+//! Only the place that it calls from tells it from them.
+
+use super::identity::Peer;
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use baton_model::inspection::subnet::is_in;
+use std::convert::Infallible;
+use std::net::IpAddr;
+
+/// Marks a request that has come to `[deploy] listen`, among its extensions.
+#[derive(Clone, Copy, Debug)]
+pub struct DeployListener;
+
+/// Where a request has come from.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin {
+    peer: Option<IpAddr>,
+    is_deploy_listener: bool,
+}
+
+impl Origin {
+    /// `networks` is `[deploy] agent_networks`. A refusal is logged, since the agent shows it only on
+    /// the console of its machine.
+    pub(crate) fn may_be_agent(self, networks: &[String]) -> bool {
+        let peer = self.peer.map(|peer| peer.to_canonical().to_string());
+        let peer = peer.unwrap_or_default();
+        let may = match networks {
+            [] => self.is_deploy_listener,
+            all => all.iter().any(|network| is_in(&peer, network) == Ok(true)),
+        };
+        if !may {
+            tracing::warn!(
+                peer,
+                "a caller is not accepted as a deploy agent; see `agent_networks` in [deploy]"
+            );
+        }
+        may
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Origin {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self {
+            peer: parts.extensions.get::<Peer>().map(|peer| peer.0),
+            is_deploy_listener: parts.extensions.get::<DeployListener>().is_some(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_networks_of_agents_count_at_both_listeners() {
+        let networks = ["10.0.0.0/24".to_owned(), "fd00::/64".to_owned()];
+        for (peer, is_inside) in [
+            ("10.0.0.7", true),
+            ("::ffff:10.0.0.7", true),
+            ("fd00::7", true),
+            ("10.0.1.7", false),
+            ("unknown", false),
+        ] {
+            for is_deploy_listener in [false, true] {
+                let origin = Origin {
+                    peer: peer.parse().ok(),
+                    is_deploy_listener,
+                };
+                assert_eq!(origin.may_be_agent(&networks), is_inside, "{peer}");
+                assert_eq!(origin.may_be_agent(&[]), is_deploy_listener, "{peer}");
+            }
+        }
+    }
+}
