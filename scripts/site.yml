@@ -49,6 +49,7 @@ nav:
       - reference/command-line.md
       - reference/configuration.md
       - reference/driver-info.md
+      - reference/tenant-fields.md
       - reference/provision-states.md
       - reference/metrics.md
       - reference/bad-bmcs.md
@@ -70,6 +71,7 @@ nav:
       - explanation/takeover.md
       - explanation/interruptions.md
       - explanation/compute-events.md
+      - explanation/threat-model.md
   - Development:
       - develop/bmc-sim.md
       - develop/chaos.md
@@ -108,3 +110,4 @@ nav:
           - adr/0033-send-each-job-of-a-bmc-once.md
           - adr/0034-keep-console-output-in-the-memory-of-two-conductors.md
           - adr/0035-end-work-early-in-one-function.md
+          - adr/0036-store-the-author-of-a-value.md

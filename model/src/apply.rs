@@ -235,6 +235,9 @@ impl Entry<'_> {
             check_release(&record, allocation)?;
             record.allocation_uuid = None;
         }
+        if level >= 3 {
+            self.forget_former_project(&record);
+        }
         record.updated_at = Some(self.at);
         Ok(self.put(record))
     }

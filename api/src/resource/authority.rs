@@ -44,8 +44,7 @@ pub(crate) fn check_reserved(call: &Call, one: &Reserved, of: &Belonging) -> Res
         }
     };
     call.access.check_also(action, || of.clone()).map_err(|_| {
-        let text =
-            format!("Only an operator may change {path}: it names {what} (policy {action}).");
+        let text = format!("Only an operator may set {path}: it names {what} (policy {action}).");
         ApiError::new(StatusCode::FORBIDDEN, text)
     })
 }

@@ -18,6 +18,8 @@ pub(crate) mod routes;
 mod runbooks;
 mod shards;
 mod steps;
+#[cfg(test)]
+mod tenant_fields;
 mod volume;
 
 use crate::cluster::{Cluster, Deps};

@@ -21,6 +21,7 @@ mod patches;
 mod policies;
 mod records;
 mod resources;
+mod tenants;
 mod versions;
 mod work;
 mod world;

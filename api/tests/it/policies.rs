@@ -3,7 +3,7 @@
 
 use crate::world::{Answer, World};
 use axum::http::Method;
-use baton_api::{Auth, Policy, compatibility};
+use baton_api::{ApiOptions, Auth, Policy, compatibility};
 use baton_config::sections::KeystoneSection;
 use baton_config::{Config, Environment};
 use baton_model::command::NodeChange;
@@ -53,6 +53,11 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
 
 /// A cluster whose callers are known by tokens, with these rules.
 async fn ruled(rules: &str) -> World {
+    ruled_with(rules, |_| {}).await
+}
+
+/// The same with other options.
+pub(crate) async fn ruled_with(rules: &str, change: impl FnOnce(&mut ApiOptions)) -> World {
     let keystone = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = keystone.local_addr().expect("bound");
     tokio::spawn(async move {
@@ -70,10 +75,17 @@ async fn ruled(rules: &str) -> World {
             auth_url: Some(format!("http://{address}")),
             ..KeystoneSection::default()
         });
+        change(options);
     })
 }
 
-async fn ask(world: &World, who: &str, method: Method, path: &str, body: Value) -> Answer {
+pub(crate) async fn ask(
+    world: &World,
+    who: &str,
+    method: Method,
+    path: &str,
+    body: Value,
+) -> Answer {
     let headers = [
         ("x-openstack-ironic-api-version", "1.112"),
         ("x-auth-token", who),
@@ -85,7 +97,7 @@ async fn ask(world: &World, who: &str, method: Method, path: &str, body: Value) 
     world.raw(method, path, &headers, body).await
 }
 
-const ADMIN: &str = "admin,manager,member,reader";
+pub(crate) const ADMIN: &str = "admin,manager,member,reader";
 const MEMBER: &str = "member,reader";
 
 /// A node with these fields.

@@ -16,6 +16,7 @@ use baton_model::json::Json;
 use baton_model::machine::{
     self, BootDevice, BootState, Call, Component, Indicator, IndicatorState,
 };
+use baton_model::node::edit::Refused;
 use baton_model::node::intent::{Intent, IntentKind};
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::Verb;
@@ -227,6 +228,15 @@ impl NodeGateway for Owner {
                 return Err(error);
             }
             match request {
+                // A port in Neutron has its project in front of its id.
+                NodeRequest::Ask(Call::Agent(machine::AgentCall::FindVif(asked))) => {
+                    let (vif, tenant) = *asked;
+                    if !tenant.may_use(vif.split('-').next()) {
+                        return Err(Refused::new(400, "no such port").into());
+                    }
+                    let networks = machine::Answer::PhysicalNetworks(Vec::new());
+                    Ok(NodeAnswer::Machine(Box::new(networks)))
+                }
                 NodeRequest::Ask(call) => Ok(NodeAnswer::Machine(Box::new(told(&call)))),
                 NodeRequest::Command(_) => Ok(NodeAnswer::Accepted),
                 NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => {

@@ -6,6 +6,7 @@ use crate::net::printable;
 use baton_config::sections::NetworkingSection;
 use baton_config::switches::SwitchSection;
 use baton_config::{PortVlans, Vlans};
+use baton_model::authority::cables::other_user;
 use baton_model::machine::Network;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -29,6 +30,8 @@ pub struct Machine {
 impl Machine {
     pub(crate) fn of(state: &ClusterState, node: &NodeRecord) -> Self {
         let ports = state.objects().of_node(node.id, Kind::Port, None);
+        // The clean-up after a refused deployment must not take the other machine out of its VLAN.
+        let ports = ports.filter(|port| other_user(state, node, port).is_none());
         Self {
             state: node.provision_state,
             driver_info: node.driver_info.to_map().into(),

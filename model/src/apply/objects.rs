@@ -7,6 +7,7 @@ use crate::inspection::report;
 use crate::json::Json;
 use crate::machine::FoundPort;
 use crate::node::edit::Refused;
+use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::object::allocation::{self, Allocate};
 use crate::object::rules::{check_create, check_delete, check_replace};
@@ -301,6 +302,33 @@ impl Entry<'_> {
         let targets = self.state.objects().of_node(node, Kind::VolumeTarget, None);
         for id in targets.map(|target| target.id).collect::<Vec<_>>() {
             self.remove_object(Kind::VolumeTarget, id);
+        }
+    }
+
+    /// If the edit to `new` takes the node from its owner or lessee, removes what would connect the
+    /// next project to their networks and volumes. An instance keeps its VIFs and volumes.
+    pub(super) fn forget_former_project(&mut self, new: &NodeRecord) {
+        let has_left =
+            |old: &Option<Box<str>>| old.is_some() && ![&new.owner, &new.lessee].contains(&old);
+        let old = self.state.node(new.id);
+        if !old.is_some_and(|old| has_left(&old.owner) || has_left(&old.lessee)) {
+            return;
+        }
+        let ports = self.state.objects().of_node(new.id, Kind::Port, None);
+        for port in ports.cloned().collect::<Vec<_>>() {
+            let mut body = port.body.to_map();
+            let extra = body.get_mut("extra").and_then(Value::as_object_mut);
+            if extra.is_some_and(|extra| extra.remove("switchport").is_some()) {
+                self.put_body(port, &body);
+            }
+        }
+        let is_free = matches!(
+            new.provision_state,
+            ProvisionState::Enroll | ProvisionState::Manageable | ProvisionState::Available
+        );
+        if is_free && new.instance_uuid.is_none() {
+            self.forget_vifs(new.id);
+            self.forget_volumes(new.id);
         }
     }
 

@@ -17,6 +17,9 @@ use std::collections::BTreeMap;
 /// The key among the kept fields of a node, and in the body of an object. The API does not show it.
 const AUTHORS: &str = "authors";
 
+/// The key among the kept fields of a node whose last inspection a project has started.
+const INSPECTED_BY_PROJECT: &str = "inspected_by_project";
+
 const IMAGE: &str = "instance_info/image_source";
 const VOLUME: &str = "volume_id";
 const CONNECTOR: &str = "connector_id";
@@ -209,9 +212,20 @@ pub fn may_send_pull_secret(node: &NodeRecord, field: &str) -> bool {
     project(IMAGE).is_none_or(|by| project(&format!("{field}/{PULL_SECRET}")) == Some(by))
 }
 
-/// Whether a project has chosen the BMC or the ramdisk, and so what an inspection reports.
+/// The edit that notes whether a project starts the next inspection; `None` if that is noted.
+#[must_use]
+pub fn note_inspection(node: &NodeRecord, is_by_project: bool) -> Option<NodeEdit> {
+    let value = json!(is_by_project.then_some(true));
+    (node.kept.get(INSPECTED_BY_PROJECT).is_some() != is_by_project)
+        .then(|| NodeEdit::Keep(Kept::field(INSPECTED_BY_PROJECT, &value)))
+}
+
+/// Whether a project can choose what an inspection reports: it has started it, or has chosen the
+/// driver, the BMC or the ramdisk.
 #[must_use]
 pub fn project_controls_inspection(node: &NodeRecord) -> bool {
     let mut keys = MACHINE_KEYS.iter();
-    keys.any(|key| author_in(node, &format!("driver_info/{key}")).is_some())
+    node.kept.get(INSPECTED_BY_PROJECT).is_some()
+        || author_in(node, "driver").is_some()
+        || keys.any(|key| author_in(node, &format!("driver_info/{key}")).is_some())
 }

@@ -9,6 +9,7 @@
 //!   finds them in a change, and the API refuses it unless the policy allows it.
 
 pub mod authors;
+pub mod cables;
 pub mod reserved;
 
 use crate::command::Command;

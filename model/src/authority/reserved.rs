@@ -3,7 +3,7 @@
 use super::authors::NETWORK_KEYS;
 use crate::hardware::{bmc_target, glance_id};
 use crate::node::record::NodeRecord;
-use crate::object::{Kind, Object};
+use crate::object::{Kind, Object, runbook};
 use crate::pool::MachineKey;
 use crate::state::ClusterState;
 use serde_json::Value;
@@ -24,7 +24,7 @@ pub enum Reason {
 /// A reserved value that a change sets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reserved {
-    /// Its path in the record.
+    /// Its path in the record, or what it is.
     pub path: String,
     /// Why it is reserved.
     pub reason: Reason,
@@ -72,8 +72,7 @@ fn in_driver_info(old: &NodeRecord, new: &NodeRecord) -> Vec<Reserved> {
 }
 
 /// Whether a value is a `file:` URL.
-#[must_use]
-pub fn is_file_url(value: &Value) -> bool {
+fn is_file_url(value: &Value) -> bool {
     let parts = value
         .as_str()
         .and_then(|text| text.trim().split_once("://"));
@@ -114,13 +113,47 @@ pub(super) fn in_node(
     found
 }
 
-/// What a project sets of a port or port group.
+/// What a project names in steps. The owner of a node chooses the BMC that gets a firmware file, so
+/// it has to show by the checksum that it knows the content.
+#[must_use]
+pub fn in_steps(steps: &[Value]) -> Option<Reserved> {
+    let lists = steps
+        .iter()
+        .flat_map(|step| ["settings", "firmware_images"].map(|key| &step["args"][key]));
+    let mut files = lists.filter_map(Value::as_array).flatten();
+    files
+        .any(|file| {
+            is_file_url(&file["url"]) || file["url"].is_string() && !file["checksum"].is_string()
+        })
+        .then(|| {
+            Reserved::new(
+                "a firmware url with file:// or without a checksum",
+                Reason::Conductor,
+            )
+        })
+}
+
+/// What a project sets of an object.
 pub(super) fn in_object(state: &ClusterState, old: Option<&Object>, new: &Object) -> Vec<Reserved> {
-    let other_kind = match new.kind {
-        Kind::Port => Kind::Portgroup,
-        Kind::Portgroup => Kind::Port,
-        _ => return Vec::new(),
-    };
+    match new.kind {
+        Kind::Port => in_port(state, old, new, Kind::Portgroup),
+        Kind::Portgroup => in_port(state, old, new, Kind::Port),
+        Kind::Runbook => {
+            let steps = runbook::steps(new);
+            let is_changed = old.is_none_or(|old| runbook::steps(old) != steps);
+            Vec::from_iter(in_steps(&steps).filter(|_| is_changed))
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The same for a port or port group; `other_kind` is the other of the two.
+fn in_port(
+    state: &ClusterState,
+    old: Option<&Object>,
+    new: &Object,
+    other_kind: Kind,
+) -> Vec<Reserved> {
     let is_moved = old.is_some_and(|old| old.node != new.node);
     let before = Value::Object(old.map(|old| old.body.to_map()).unwrap_or_default());
     let after = Value::Object(new.body.to_map());

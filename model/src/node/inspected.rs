@@ -3,6 +3,7 @@
 
 use super::edit::NodeEdit;
 use super::record::NodeRecord;
+use crate::authority::authors::project_controls_inspection;
 use crate::command::{DiscoveredNode, PortEdit};
 use crate::hardware::PowerDriver;
 use crate::inspection::cards::Cards;
@@ -105,7 +106,7 @@ impl Inspected {
                 "the inventory takes {bytes} bytes, and at most {FINDINGS_BYTES_MAX} are kept"
             ));
         }
-        let all = Self {
+        let mut all = Self {
             properties,
             decided: outcome.edits,
             inventory,
@@ -113,6 +114,9 @@ impl Inspected {
             port_edits: outcome.port_edits,
             calls: outcome.calls,
         };
+        if project_controls_inspection(node) {
+            all.forget_switch_ports();
+        }
         let text = serde_json::to_string(&all).unwrap_or_default();
         if Json::parse(&text).is_err() {
             return Err("the findings are nested too deeply".to_owned());
@@ -124,6 +128,22 @@ impl Inspected {
             ));
         }
         Ok(all)
+    }
+
+    /// Keeps the switch ports of the node as they are: a report may name those of other machines.
+    fn forget_switch_ports(&mut self) {
+        for port in &mut self.ports {
+            port.link = Json::EMPTY;
+        }
+        for fields in self
+            .port_edits
+            .iter_mut()
+            .filter_map(|edit| edit.fields.as_mut())
+        {
+            let mut changed = fields.to_map();
+            changed.remove("local_link_connection");
+            *fields = Json::from_map(&changed);
+        }
     }
 }
 
@@ -206,6 +226,28 @@ mod tests {
     use crate::inspection::report;
     use serde_json::json;
     use uuid::Uuid;
+
+    #[test]
+    fn an_inspection_that_a_project_starts_finds_no_switch_port() {
+        let card = json!({"name": "eth0", "mac_address": "52:54:00:00:00:01"});
+        let sent = json!({"interfaces": [card], "memory": {"physical_mb": 1}});
+        let mut found = Inventory::from_agent(&sent).expect("an inventory");
+        found.ports[0].link = Json::parse(r#"{"port_id": "Ethernet7"}"#).expect("JSON");
+        let evidence = Evidence {
+            options: &InspectionOptions::default(),
+            objects: &[],
+            found: &found,
+            collected: &Json::EMPTY,
+        };
+        let mut node = NodeRecord::new(NodeId(Uuid::nil()), "ipmi".into(), WallMs(0));
+        for is_by_project in [true, false] {
+            let note = crate::authority::authors::note_inspection(&node, is_by_project);
+            note.expect("a change").apply(&mut node);
+            let all = Inspected::of(&node, evidence, false).expect("findings");
+            assert_eq!(all.ports.len(), 1);
+            assert_eq!(json!(all).to_string().contains("Ethernet7"), !is_by_project);
+        }
+    }
 
     #[test]
     fn what_cannot_be_stored_is_refused() {

@@ -179,6 +179,18 @@ impl Object {
         keys
     }
 
+    /// The switch port that a port names, however the id of the switch is written.
+    fn cable(&self) -> Option<Box<str>> {
+        // To look for the key is much faster than to read the body.
+        if self.kind != Kind::Port || !self.body.as_str().contains("\"switch_id\"") {
+            return None;
+        }
+        let link = self.body.to_map().remove("local_link_connection")?;
+        let switch = link["switch_id"].as_str()?.replace([':', '-', '.'], "");
+        let cable = format!("{switch}/{}", link["port_id"].as_str()?);
+        (link["network_type"] != "unmanaged").then(|| cable.to_ascii_lowercase().into())
+    }
+
     fn body_key(&self, body: &Map<String, Value>) -> Option<Key> {
         let text = |key: &str| body.get(key).and_then(Value::as_str);
         match self.kind {

@@ -3,7 +3,7 @@
 use super::parts::Parts;
 use super::{Kind, Object};
 use crate::ids::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -15,6 +15,8 @@ pub struct Objects {
     by_serial: BTreeMap<(Kind, u64), Uuid>,
     by_key: BTreeMap<(Kind, super::Key), Uuid>,
     by_node: Parts<(NodeId, Kind, u64), Uuid>,
+    /// Ports by the switch ports that they name.
+    by_cable: BTreeSet<(Box<str>, Uuid)>,
 }
 
 impl Objects {
@@ -34,6 +36,14 @@ impl Objects {
     #[must_use]
     pub fn by_address(&self, kind: Kind, address: &str) -> Option<&Arc<Object>> {
         self.holder(kind, &super::Key::Address(address.into()))
+    }
+
+    /// The ports that name the same switch port as this one, itself included.
+    pub(crate) fn with_same_cable(&self, port: &Object) -> impl Iterator<Item = &Arc<Object>> {
+        let range = |cable: Box<str>| (cable.clone(), Uuid::nil())..=(cable, Uuid::max());
+        let found = port.cable().map(|cable| self.by_cable.range(range(cable)));
+        let found = found.into_iter().flatten();
+        found.filter_map(|(_, id)| self.get(Kind::Port, *id))
     }
 
     /// Objects of a kind, history excepted, in creation order, after the one with serial `after`.
@@ -97,6 +107,8 @@ impl Objects {
         for key in object.keys() {
             self.by_key.insert((kind, key), object.id);
         }
+        self.by_cable
+            .extend(object.cable().map(|cable| (cable, object.id)));
         if let Some(node) = object.node {
             let part = self.by_node.part_mut(node.0);
             part.insert((node, kind, object.serial), object.id);
@@ -116,6 +128,9 @@ impl Objects {
         let kind = old.kind;
         for key in old.keys() {
             self.by_key.remove(&(kind, key));
+        }
+        if let Some(cable) = old.cable() {
+            self.by_cable.remove(&(cable, old.id));
         }
         if let Some(node) = old.node {
             let part = self.by_node.part_mut(node.0);

@@ -14,6 +14,7 @@ use crate::v1::object::Thing;
 use crate::v1::runbooks::RUNBOOKS;
 use arguments::check_arguments;
 use baton_config::sections::LesseeSource;
+use baton_model::authority::authors::note_inspection;
 use baton_model::env::Entropy;
 use baton_model::hardware::check_instance_traits;
 use baton_model::json::Json;
@@ -83,6 +84,11 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
         *drive = kept.map_err(|reason| {
             ApiError::unavailable(format!("The config drive could not be stored: {reason}"), 1)
         })?;
+    }
+    if verb == Verb::Inspect {
+        let is_by_project = call.access.is_limited();
+        let note = |node: &NodeRecord| Ok(Vec::from_iter(note_inspection(node, is_by_project)));
+        cluster.edit(&call, note).await?;
     }
     let work = NodeRequest::Provision {
         verb,

@@ -5,6 +5,8 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::policy::Action;
 use crate::http::query::Arguments;
+use crate::resource::authority::check_reserved;
+use baton_model::authority::reserved;
 use baton_model::ids::NodeId;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Flow, is_for_children, named_children};
@@ -49,6 +51,9 @@ impl Chooser {
         }
         if let Some(action) = list.filter(|_| self == Self::Caller) {
             call.access.check_also(action, || whose(node))?;
+        }
+        if let Some(found) = reserved::in_steps(steps).filter(|_| call.access.is_limited()) {
+            check_reserved(call, &found, &whose(node))?;
         }
         for step in steps {
             call.access.check_step(&name(step), || whose(node))?;

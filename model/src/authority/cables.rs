@@ -1,0 +1,25 @@
+//! A switch port belongs to one node at a time.
+//!
+//! Records may name one twice, such as after recabling, so this is checked before a switch is changed.
+
+use crate::ids::NodeId;
+use crate::node::record::NodeRecord;
+use crate::object::Object;
+use crate::state::ClusterState;
+
+/// Another node that is in use and names the switch port of `port`. A parent and its children, such
+/// as a server and its DPU, share their cables.
+#[must_use]
+pub fn other_user(state: &ClusterState, node: &NodeRecord, port: &Object) -> Option<NodeId> {
+    let family = |node: &NodeRecord| node.parent_node.unwrap_or(node.id);
+    let is_in_use = |node: &NodeRecord| {
+        let state = node.provision_state;
+        state.is_deployed() || state.is_working() || state.is_waiting()
+    };
+    state
+        .objects()
+        .with_same_cable(port)
+        .filter_map(|other| state.node(other.node?))
+        .find(|other| family(other) != family(node) && is_in_use(other))
+        .map(|other| other.id)
+}
