@@ -5,6 +5,7 @@
 //! [`workload`], machines stand in a [`farm`] or run [`flows`], an [`oracle`] watches what is committed, and
 //! [`invariants`] judge. The same seed gives the same [`trace`]. `docs/develop/chaos.md` tells how to use it.
 
+mod bad_days;
 pub mod blackbox;
 pub mod compute;
 pub mod farm;

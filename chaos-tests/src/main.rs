@@ -3,10 +3,10 @@
 use anyhow::Context as _;
 use baton_chaos_tests::blackbox;
 use baton_chaos_tests::plant::Plant;
-use baton_chaos_tests::scenario::{self, Plan, Report};
+use baton_chaos_tests::scenario::{self, BadDay, Plan, Report};
 use baton_chaos_tests::trace::first_difference;
 use baton_chaos_tests::world::nemesis::Temper;
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum as _};
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -43,6 +43,9 @@ struct Arguments {
     /// What kinds of trouble.
     #[arg(long, value_enum, default_value_t = Temper::Mixed)]
     temper: Temper,
+    /// Run this script instead of random failures; use it with `--machines 40`.
+    #[arg(long, value_enum)]
+    bad_day: Option<BadDay>,
     /// A bug to plant.
     #[arg(long, value_enum, default_value_t = Plant::None)]
     plant: Plant,
@@ -95,6 +98,7 @@ fn main() -> anyhow::Result<ExitCode> {
             trouble_ms: arguments.trouble_s * 1000,
             temper: arguments.temper,
             plant: arguments.plant,
+            bad_day: arguments.bad_day,
         };
         let report = scenario::run(plan);
         print(&describe(&report, &arguments))?;
@@ -174,8 +178,10 @@ fn describe(report: &Report, arguments: &Arguments) -> String {
 
 /// The command that repeats a run.
 fn again(plan: &Plan) -> String {
+    let day = plan.bad_day.and_then(|day| day.to_possible_value());
+    let day = day.map(|day| format!(" --bad-day {}", day.get_name()));
     format!(
-        "cargo run -p baton-chaos-tests -- --seed {} --conductors {} --machines {} --flow-machines {} --trouble-s {} --temper {} --plant {} --trace",
+        "cargo run -p baton-chaos-tests -- --seed {} --conductors {} --machines {} --flow-machines {} --trouble-s {} --temper {} --plant {}{} --trace",
         plan.seed,
         plan.conductors,
         plan.machines,
@@ -183,6 +189,7 @@ fn again(plan: &Plan) -> String {
         plan.trouble_ms / 1000,
         plan.temper,
         plan.plant,
+        day.unwrap_or_default(),
     )
 }
 

@@ -12,6 +12,21 @@ pub enum Temper {
     Isolating,
 }
 
+/// An event that hits many machines at once.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+pub enum BadDay {
+    /// Technicians switch the machines off; some are overheated.
+    SwitchedOff,
+    /// The same, after the operator has held all corrections.
+    PlannedWork,
+    /// The rack loses its power for some seconds.
+    ShortOutage,
+    /// The rack loses its power until all nodes have a fault.
+    LongOutage,
+    /// The cluster is restored from a backup in which running machines are free.
+    Restore,
+}
+
 /// What a run is made of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Plan {
@@ -29,6 +44,8 @@ pub struct Plan {
     pub temper: Temper,
     /// A bug to plant.
     pub plant: Plant,
+    /// The script that takes the place of random failures and requests.
+    pub bad_day: Option<BadDay>,
 }
 
 impl Plan {
@@ -43,6 +60,7 @@ impl Plan {
             trouble_ms: 20_000,
             temper: Temper::Mixed,
             plant: Plant::None,
+            bad_day: None,
         }
     }
 
@@ -52,6 +70,16 @@ impl Plan {
         Self {
             flow_machines: 6,
             trouble_ms: 60_000,
+            ..Self::of(seed)
+        }
+    }
+
+    /// A bad day for a rack of forty machines.
+    #[must_use]
+    pub const fn on(day: BadDay, seed: u64) -> Self {
+        Self {
+            machines: 40,
+            bad_day: Some(day),
             ..Self::of(seed)
         }
     }

@@ -31,6 +31,8 @@ pub enum Plant {
     SkipErase,
     /// In flows: networks and volumes are not cleaned up after an early end or a late request.
     SkipCleanUp,
+    /// Power sync corrects every machine at once.
+    NoBrake,
 }
 
 impl fmt::Display for Plant {
@@ -48,6 +50,7 @@ impl fmt::Display for Plant {
             Self::TwoNotifiers => "two-notifiers",
             Self::SkipErase => "skip-erase",
             Self::SkipCleanUp => "skip-clean-up",
+            Self::NoBrake => "no-brake",
         })
     }
 }

@@ -1,9 +1,10 @@
 //! A run from its seed to its verdict: a cluster is founded, machines are enrolled, trouble comes, trouble ends,
 //! everything heals, and the invariants are checked.
 
+use crate::bad_days;
 use crate::flows::FlowMachine;
 use crate::invariants::{self, Violation, unhealed, unsettled};
-pub use crate::plan::Plan;
+pub use crate::plan::{BadDay, Plan};
 use crate::workload::{Ask, Call, Told};
 use crate::world::World;
 use crate::world::nemesis::Nemesis;
@@ -68,7 +69,18 @@ pub fn run(plan: Plan) -> Report {
             what,
         });
     } else {
-        trouble(&mut world, plan);
+        match plan.bad_day {
+            Some(day) => {
+                let failed = bad_days::run(&mut world, plan, day).err();
+                for host in world.hosts() {
+                    world.start(host);
+                }
+                let invariant = "bad_day";
+                violations.extend(failed.map(|what| Violation { invariant, what }));
+            }
+            None => trouble(&mut world, plan),
+        }
+        settle(&mut world);
         violations.extend(invariants::check(&world));
     }
     for violation in &violations {
@@ -127,7 +139,7 @@ fn prologue(world: &mut World) -> Result<(), String> {
     Ok(())
 }
 
-/// Clients at work and things going wrong; then only healing.
+/// Clients at work and things going wrong.
 fn trouble(world: &mut World, plan: Plan) {
     let trouble_ms = plan.trouble_ms;
     world.clients_work = true;
@@ -138,6 +150,10 @@ fn trouble(world: &mut World, plan: Plan) {
     world.wait(trouble_ms.max(5_000), 1000, |_| false);
     Nemesis::heal(world);
     world.clients_work = false;
+}
+
+/// Waits until everything has healed, and stays so.
+fn settle(world: &mut World) {
     let is_quiet = |world: &mut World| {
         unhealed(world).is_empty() && world.users.are_idle() && unsettled(world).is_empty()
     };

@@ -4,7 +4,7 @@ use crate::plant::Plant;
 use crate::world::net::Host;
 use baton_actors::Settings;
 use baton_actors::conductor::Profile;
-use baton_model::node::core::Knobs;
+use baton_model::node::core::{Knobs, Safeguards};
 use baton_model::outbox::OutboxSettings;
 use baton_model::pool::PoolSettings;
 use baton_model::session::SessionPeriods;
@@ -61,7 +61,10 @@ fn outbox() -> OutboxSettings {
 }
 
 fn nodes(plant: Plant, fast_track: bool) -> Knobs {
+    let mut safeguards = Safeguards::default();
+    safeguards.limit.take_if(|_| plant == Plant::NoBrake);
     Knobs {
+        safeguards,
         sync_interval: Some(SYNC_INTERVAL).filter(|_| plant != Plant::NoSync),
         recovery_interval: Some(Duration::from_secs(4)),
         change_timeout: Duration::from_secs(12),

@@ -8,7 +8,7 @@ use baton_bmc_sim::journal::{Origin, Via, What};
 use baton_bmc_sim::machine::{self, Timing};
 use baton_model::env::Mono;
 use baton_model::ids::{Epoch, NodeId};
-use baton_model::machine::{PowerAction, PowerReading};
+use baton_model::machine::{Health, PowerAction, PowerReading};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -43,6 +43,7 @@ pub struct Machine {
     pub node: NodeId,
     /// Every command, in the order of arrival.
     pub ledger: Vec<Received>,
+    pub(super) health: Option<Health>,
     power: machine::Machine,
     /// What its power was when something last became due.
     reading: PowerReading,
@@ -68,6 +69,7 @@ impl Machine {
                 PowerReading::Off
             },
             traced: 0,
+            health: None,
             silent: false,
             sessions: BTreeSet::new(),
             next_session: 1,

@@ -16,7 +16,7 @@ use crate::timeline::Timeline;
 use crate::trace::Trace;
 use crate::world::net::Host;
 use baton_model::ids::{Epoch, NodeId};
-use baton_model::machine::{PowerAction, PowerReading};
+use baton_model::machine::{Health, PowerAction, PowerReading};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
@@ -55,7 +55,11 @@ pub(crate) enum Question {
 /// What a BMC answers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Answer {
-    Reading { reading: PowerReading, session: u32 },
+    Reading {
+        reading: PowerReading,
+        session: u32,
+        health: Option<Health>,
+    },
     Done,
     SessionOver,
 }
@@ -164,6 +168,13 @@ impl Farm {
         }
     }
 
+    /// The BMC of a machine reports a cooling fault from now on.
+    pub fn overheat(&self, address: &str) {
+        if let Some(machine) = self.inner().machines.get_mut(address) {
+            machine.health = Some(Health::Critical);
+        }
+    }
+
     /// A BMC stops answering, or answers again.
     pub fn set_silent(&self, address: &str, silent: bool) {
         if let Some(machine) = self.inner().machines.get_mut(address) {
@@ -245,6 +256,7 @@ impl Inner {
                         Answer::Reading {
                             reading: known.reading(),
                             session: known.session(session),
+                            health: known.health,
                         }
                     }
                     Question::Act {

@@ -134,7 +134,12 @@ impl FarmPort {
         let answer = self
             .converse(address, question, "power status", budget)
             .await?;
-        let Answer::Reading { reading, session } = answer else {
+        let Answer::Reading {
+            reading,
+            session,
+            health,
+        } = answer
+        else {
             return Err(silent(address, "power status", budget));
         };
         self.set_session(address, Some(session));
@@ -146,7 +151,7 @@ impl FarmPort {
         Ok(Heard::Power(PowerRead {
             power: reading,
             session: Some(session),
-            health: None,
+            health,
         }))
     }
 

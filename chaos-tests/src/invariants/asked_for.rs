@@ -6,9 +6,12 @@ use crate::farm::Received;
 use crate::oracle::Version;
 use crate::workload::{Ask, Call, request_id};
 use crate::world::World;
+use baton_model::corrections::CorrectionsCommand;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::machine::PowerAction;
 use baton_model::node::intent::{Intent, IntentKind};
+use baton_model::node::power::PowerRequest;
+use baton_model::node::record::NodeRecord;
 use std::collections::BTreeMap;
 
 pub(super) fn check(world: &World) -> Vec<String> {
@@ -69,9 +72,15 @@ fn unfounded_intents(
             (Some(id), kind) => calls
                 .get(id)
                 .is_some_and(|call| call.node == node && asks_for(&call.ask, kind)),
-            (None, IntentKind::Power { request, .. }) => before
-                .and_then(|before| before.record.as_ref()?.power_state)
-                .is_some_and(|recorded| recorded == request.target()),
+            (
+                None,
+                IntentKind::Power {
+                    request, caller, ..
+                },
+            ) => {
+                let record = before.and_then(|before| before.record.as_deref());
+                record.is_some_and(|record| is_due(record, *request, caller.is_some(), calls))
+            }
             (None, _) => false,
         };
         if !founded {
@@ -88,10 +97,39 @@ fn unfounded_intents(
     wrong
 }
 
+/// Whether a power change whose caller does not wait has a reason: a bulk action that is queued,
+/// the recorded state, or a held correction that an operator has resumed.
+fn is_due(
+    record: &NodeRecord,
+    request: PowerRequest,
+    has_caller: bool,
+    calls: &BTreeMap<RequestId, Call>,
+) -> bool {
+    let was_asked = |ask: Ask| {
+        calls
+            .values()
+            .any(|call| call.node == record.id && call.ask == ask)
+    };
+    let is_queued = record
+        .queued
+        .as_ref()
+        .is_some_and(|one| one.request == request);
+    match &record.held {
+        _ if has_caller => is_queued && was_asked(Ask::PacedPower(request)),
+        Some(held) => {
+            let resume = CorrectionsCommand::Resume(vec![record.id]);
+            is_queued && held.expected == request.target() && was_asked(Ask::Corrections(resume))
+        }
+        None => record.power_state == Some(request.target()),
+    }
+}
+
 fn asks_for(ask: &Ask, kind: &IntentKind) -> bool {
     match (ask, kind) {
-        (Ask::Power(asked), IntentKind::Power { request, .. }) => asked == request,
-        (Ask::Manage, IntentKind::Provision { .. }) => true,
+        (Ask::Power(asked) | Ask::PacedPower(asked), IntentKind::Power { request, .. }) => {
+            asked == request
+        }
+        (Ask::Manage | Ask::Provide, IntentKind::Provision { .. }) => true,
         _ => false,
     }
 }
@@ -113,8 +151,7 @@ fn is_covered(world: &World, versions: &[Version], command: &Received) -> bool {
     })
 }
 
-fn does(request: baton_model::node::power::PowerRequest, action: PowerAction) -> bool {
-    use baton_model::node::power::PowerRequest;
+fn does(request: PowerRequest, action: PowerAction) -> bool {
     match request {
         PowerRequest::On => action == PowerAction::On,
         PowerRequest::Off => action == PowerAction::Off,

@@ -65,6 +65,9 @@ pub fn unhealed(world: &World) -> Vec<String> {
                             intent.kind.purpose()
                         ));
                     }
+                    if record.queued.is_some() {
+                        wrong.push(format!("node {name} has a queued power change"));
+                    }
                     if let Some(fault) = record.fault {
                         wrong.push(format!("node {name} is in fault: {}", fault.as_str()));
                     }

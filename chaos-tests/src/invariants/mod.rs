@@ -6,6 +6,7 @@
 mod acknowledged;
 mod agreement;
 mod asked_for;
+mod corrections;
 mod drained;
 mod flows;
 mod fresh;
@@ -44,6 +45,8 @@ const ALL: &[(&str, Check)] = &[
     ("one_commander", one_commander::check),
     ("one_lease", one_lease::check),
     ("asked_for", asked_for::check),
+    ("braked", corrections::braked),
+    ("paced", corrections::paced),
     ("acknowledged", acknowledged::check),
     ("told", told::check),
     ("drained", drained::check),

@@ -28,6 +28,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
             }
         }
         let recorded = world.oracle().newest(*node);
+        let recorded = recorded.filter(|record| record.instance_uuid == Some(instance_of(*node)));
         let recorded = recorded.and_then(|record| record.power_state);
         let last = all.last().map(|said| said.state);
         if recorded.is_some() && last != recorded {

@@ -1,6 +1,7 @@
 //! What the clients asked, what they were told, and when.
 
 use crate::world::net::Host;
+use baton_model::corrections::CorrectionsCommand;
 use baton_model::ids::NodeId;
 use baton_model::node::power::PowerRequest;
 use std::collections::BTreeMap;
@@ -16,6 +17,16 @@ pub enum Ask {
     Manage,
     /// Change its power.
     Power(PowerRequest),
+    /// The same as part of a bulk action, whose starts are paced.
+    PacedPower(PowerRequest),
+    /// Decide about corrections.
+    Corrections(CorrectionsCommand),
+    /// Take its instance away, and switch off automated cleaning, for which it has no agent.
+    Release,
+    /// Make it available.
+    Provide,
+    /// Allocate it.
+    Allocate,
     /// Write this text, which no other request writes, into its description.
     Write(String),
     /// Read its description, linearizably.
@@ -28,6 +39,11 @@ impl fmt::Display for Ask {
             Self::Create => f.write_str("create"),
             Self::Manage => f.write_str("manage"),
             Self::Power(request) => write!(f, "{request}"),
+            Self::PacedPower(request) => write!(f, "{request}, paced"),
+            Self::Corrections(command) => write!(f, "{command:?}"),
+            Self::Release => f.write_str("release"),
+            Self::Provide => f.write_str("provide"),
+            Self::Allocate => f.write_str("allocate"),
             Self::Write(text) => write!(f, "write {text}"),
             Self::Read => f.write_str("read"),
         }

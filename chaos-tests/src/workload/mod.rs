@@ -71,17 +71,20 @@ impl Workload {
             return;
         };
         let ask = match self.chance.below(100) {
-            0..35 => Ask::Power(
-                *self
-                    .chance
-                    .pick(&[
-                        PowerRequest::On,
-                        PowerRequest::Off,
-                        PowerRequest::Reboot,
-                        PowerRequest::Reboot,
-                    ])
-                    .unwrap_or(&PowerRequest::On),
-            ),
+            kind @ 0..35 => {
+                let requests = [
+                    PowerRequest::On,
+                    PowerRequest::Off,
+                    PowerRequest::Reboot,
+                    PowerRequest::Reboot,
+                ];
+                let request = *self.chance.pick(&requests).unwrap_or(&PowerRequest::On);
+                if kind < 7 {
+                    Ask::PacedPower(request)
+                } else {
+                    Ask::Power(request)
+                }
+            }
             35..75 => Ask::Write(format!("w{}", self.chance.bits() % 1_000_000_007)),
             // Half of the reads ask for what somebody was just told is written.
             kind => {

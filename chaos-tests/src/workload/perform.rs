@@ -11,8 +11,11 @@ use baton_model::node::edit::NodeEdit;
 use baton_model::node::kept::Kept;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::{Interfaces, NodeRecord};
+use baton_model::object::allocation::Allocate;
+use baton_model::object::{Kind, Object, ObjectCommand};
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::{Caller, NodeError, NodeRequest};
+use uuid::Uuid;
 
 /// The id of request `number`, as the lock shows it.
 #[must_use]
@@ -30,12 +33,30 @@ pub(super) async fn perform(
     match ask {
         Ask::Create => propose(conductor, create(node, address)).await,
         Ask::Write(text) => {
-            let edit = EditNode {
-                node,
-                expect: None,
-                edits: vec![NodeEdit::Keep(Kept::field("description", &text.into()))],
+            let edits = vec![NodeEdit::Keep(Kept::field("description", &text.into()))];
+            propose(conductor, edit(node, edits)).await
+        }
+        Ask::Release => {
+            let edits = vec![
+                NodeEdit::InstanceUuid(None),
+                NodeEdit::AutomatedClean(Some(false)),
+            ];
+            propose(conductor, edit(node, edits)).await
+        }
+        Ask::Corrections(command) => propose(conductor, Command::Corrections(command)).await,
+        Ask::Allocate => {
+            let allocate = Allocate {
+                object: Object::new(Kind::Allocation, Uuid::from_u128(number.into()), WallMs(0)),
+                choices: vec![node],
+                backfill: None,
+                failure: "".into(),
             };
-            propose(conductor, Command::NodeEdit(edit)).await
+            let command = ObjectCommand::Allocate(allocate.into());
+            propose(conductor, Command::Object(command)).await
+        }
+        Ask::PacedPower(request) => {
+            let request = NodeRequest::PacedPower((request, None));
+            request_work(conductor, node, number, request).await
         }
         Ask::Read => match barrier(conductor).await {
             Ok(()) => {
@@ -45,9 +66,13 @@ pub(super) async fn perform(
             }
             Err(error) => Told::Refused(error.to_string()),
         },
-        Ask::Manage => {
+        Ask::Manage | Ask::Provide => {
             let request = NodeRequest::Provision {
-                verb: Verb::Manage,
+                verb: if ask == Ask::Manage {
+                    Verb::Manage
+                } else {
+                    Verb::Provide
+                },
                 arguments: Json::EMPTY,
             };
             request_work(conductor, node, number, request).await
@@ -61,6 +86,14 @@ pub(super) async fn perform(
             request_work(conductor, node, number, request).await
         }
     }
+}
+
+const fn edit(node: NodeId, edits: Vec<NodeEdit>) -> Command {
+    Command::NodeEdit(EditNode {
+        node,
+        expect: None,
+        edits,
+    })
 }
 
 fn create(node: NodeId, address: &str) -> Command {

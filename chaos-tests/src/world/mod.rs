@@ -4,6 +4,7 @@
 //! clients do what they have in mind, and then every running process lives through its millisecond, one after another on
 //! this one thread. Nothing else moves, so a seed decides everything.
 
+mod backup;
 pub mod clock;
 mod hosts;
 pub mod leases;

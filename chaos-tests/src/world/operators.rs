@@ -79,7 +79,7 @@ impl World {
     }
 
     /// A conductor that operators may ask.
-    fn somebody(&mut self) -> Option<(&Process, Cluster)> {
+    pub(super) fn somebody(&mut self) -> Option<(&Process, Cluster)> {
         let all: Vec<(&Process, Conductor)> = self
             .processes
             .values()

@@ -3,7 +3,7 @@
 use baton_chaos_tests::flows::Kind;
 use baton_chaos_tests::scenario::{Plan, Report, run};
 
-fn assert_clean(plan: Plan) -> Report {
+pub(crate) fn assert_clean(plan: Plan) -> Report {
     let report = run(plan);
     let tail = report.trace.len().saturating_sub(40);
     let end = report.trace.get(tail..).unwrap_or_default().join("\n");

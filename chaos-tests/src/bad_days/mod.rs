@@ -1,0 +1,27 @@
+//! Bad days: scripted events that hit many machines at once, while conductors are killed.
+//!
+//! A script says what happens, what the operator does, and what must be true in between. The
+//! [invariants](crate::invariants) are checked afterwards, as in every run.
+
+mod power;
+mod restore;
+mod script;
+
+use crate::plan::{BadDay, Plan};
+use crate::world::World;
+use script::Script;
+
+/// Runs the script of a bad day in a world whose machines are enrolled.
+///
+/// # Errors
+/// What was not as expected.
+pub(crate) fn run(world: &mut World, plan: Plan, day: BadDay) -> Result<(), String> {
+    let script = &mut Script::new(world, plan);
+    match day {
+        BadDay::SwitchedOff => power::switched_off(script),
+        BadDay::PlannedWork => power::planned_work(script),
+        BadDay::ShortOutage => power::short_outage(script),
+        BadDay::LongOutage => power::long_outage(script),
+        BadDay::Restore => restore::run(script),
+    }
+}

@@ -1,0 +1,147 @@
+//! Many machines are off at once: by hand, for planned work, or after an outage.
+
+use super::script::{Nodes, Script, expect};
+use crate::workload::Ask;
+use baton_model::corrections::CorrectionsCommand;
+use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::record::NodeRecord;
+
+/// How long the operator takes to notice: several rounds of power sync, with takeovers.
+const UNATTENDED_MS: u64 = 15_000;
+
+/// Long enough for each BMC to miss a read, and too short for a power fault.
+const SHORT_OUTAGE_MS: u64 = 5000;
+
+/// Technicians switch the machines off, some of them because they are overheated.
+pub(super) fn switched_off(script: &mut Script<'_>) -> Result<(), String> {
+    let running = start_most(script)?;
+    let overheated = &script.every(7, 1) & &running;
+    for address in script.addresses(&overheated) {
+        script.world.farm().overheat(&address);
+    }
+    let since = script.world.now();
+    script.kills = true;
+    script.press(&running);
+    let corrected = unattended(script, &running, since)?;
+    if corrected.is_empty() {
+        return Err("no machine was corrected before the brake engaged".to_owned());
+    }
+    resume(script, &(&running - &overheated))?;
+    let commanded = &script.commanded_since(since) & &overheated;
+    expect("overheated and commanded", &commanded, &Nodes::new())
+}
+
+/// The operator holds all corrections, and then the machines are switched off.
+pub(super) fn planned_work(script: &mut Script<'_>) -> Result<(), String> {
+    let running = start_most(script)?;
+    let hold = CorrectionsCommand::Hold {
+        reason: "new power strips".into(),
+        until: None,
+    };
+    if let Some(node) = running.first() {
+        let ask = Ask::Corrections(hold);
+        script.world.ask(script.world.now(), *node, ask);
+    }
+    script.until("corrections are held", |script| {
+        let mut conductors = script.world.conductors().into_values();
+        conductors.any(|one| one.state.read().corrections().hold.is_some())
+    })?;
+    let since = script.world.now();
+    script.kills = true;
+    script.press(&running);
+    let corrected = unattended(script, &running, since)?;
+    expect("corrected during the hold", &corrected, &Nodes::new())?;
+    resume(script, &running)
+}
+
+/// The power returns before any node has a fault.
+pub(super) fn short_outage(script: &mut Script<'_>) -> Result<(), String> {
+    let running = start_most(script)?;
+    let since = script.world.now();
+    script.kills = true;
+    script.press(&running);
+    set_silent(script, true);
+    script.pass(SHORT_OUTAGE_MS);
+    set_silent(script, false);
+    unattended(script, &running, since)?;
+    resume(script, &running)
+}
+
+/// The power returns when all nodes have a fault, and with it have lost their recorded state.
+pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
+    let running = start_most(script)?;
+    let since = script.world.now();
+    script.kills = true;
+    script.press(&running);
+    set_silent(script, true);
+    script.pass(SHORT_OUTAGE_MS);
+    // Each takeover begins the count of failed reads anew.
+    script.calm();
+    script.until("all nodes have a fault", |script| {
+        script.recorded(|node| node.fault.is_none()).is_empty()
+    })?;
+    script.kills = true;
+    script.pass(SHORT_OUTAGE_MS);
+    set_silent(script, false);
+    let corrected = unattended(script, &running, since)?;
+    expect("started without an operator", &corrected, &Nodes::new())?;
+    resume(script, &running)
+}
+
+/// Switches three quarters of the machines on with a bulk action, and the others off.
+fn start_most(script: &mut Script<'_>) -> Result<Nodes, String> {
+    let idle = script.every(4, 0);
+    let running = &script.every(1, 0) - &idle;
+    for (nodes, state) in [(&idle, PowerState::Off), (&running, PowerState::On)] {
+        let is_asked =
+            |node: &NodeRecord| node.target_power_state.or(node.power_state) == Some(state);
+        let request = PowerRequest::from(state);
+        script.ask(nodes, |_| Ask::PacedPower(request), is_asked)?;
+    }
+    script.until("the machines are as requested", |script| {
+        script.running() == running && script.recorded(is_switching).is_empty()
+    })?;
+    Ok(running)
+}
+
+const fn is_switching(node: &NodeRecord) -> bool {
+    node.target_power_state.is_some()
+}
+
+fn set_silent(script: &Script<'_>, silent: bool) {
+    for address in script.world.farm().addresses() {
+        script.world.farm().set_silent(&address, silent);
+    }
+}
+
+/// Nobody acts. Each machine that ran must be corrected or await a decision. Returns those that
+/// were corrected; the invariant `braked` limits their number.
+fn unattended(script: &mut Script<'_>, ran: &Nodes, since: u64) -> Result<Nodes, String> {
+    let awaiting = |script: &Script<'_>| script.recorded(|node| node.awaiting_decision().is_some());
+    script.until("each machine runs or awaits a decision", |script| {
+        awaiting(script) == ran - &script.running()
+    })?;
+    script.pass(UNATTENDED_MS);
+    let corrected = script.commanded_since(since);
+    expect(
+        "awaiting a decision",
+        &awaiting(script),
+        &(ran - &corrected),
+    )?;
+    Ok(corrected)
+}
+
+/// The operator resumes all corrections, which must start exactly these machines.
+fn resume(script: &mut Script<'_>, expected: &Nodes) -> Result<(), String> {
+    let request = |node| Ask::Corrections(CorrectionsCommand::Resume(vec![node]));
+    let all = script.every(1, 0);
+    for node in &all {
+        script.world.ask(script.world.now(), *node, request(*node));
+    }
+    script.ask(&all, request, |node| !node.can_resume())?;
+    script.until("all starts are over", |script| {
+        script.recorded(is_switching).is_empty()
+    })?;
+    script.calm();
+    expect("running at the end", &script.running(), expected)
+}

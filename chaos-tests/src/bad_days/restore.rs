@@ -1,0 +1,80 @@
+//! The cluster is restored from a backup in which machines are free that are in use by now.
+
+use super::script::{Nodes, Script, expect};
+use crate::workload::Ask;
+use crate::world::World;
+use baton_model::corrections::CorrectionsCommand;
+use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+
+/// How often users ask for every machine, half a second apart.
+const ATTEMPTS: u32 = 20;
+
+pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
+    let (all, available) = (script.every(1, 0), script.every(2, 0));
+    let is_off = |node: &NodeRecord| node.power_state == Some(PowerState::Off) && !node.is_locked();
+    script.ask(&all, |_| Ask::Power(PowerRequest::Off), is_off)?;
+    script.ask(&all, |_| Ask::Release, |node| node.instance_uuid.is_none())?;
+    script.ask(&available, |_| Ask::Provide, is_available)?;
+    let backup = script.world.backup()?;
+
+    // The same machines, with a cluster that knows nothing of the former one.
+    *script.world = World::new(script.plan);
+    let in_use = script.every(3, 0);
+    script.press(&(&script.running() ^ &in_use));
+    script.world.restore(backup)?;
+    for attempt in 0..ATTEMPTS {
+        script.kills = attempt > 0 && (script.kills || script.world.is_whole());
+        claim(script, &all);
+    }
+    script.until("all conductors have joined", |script| {
+        script.kills || script.world.is_whole()
+    })?;
+    script.kills = true;
+    let free = &all - &in_use;
+    script.ask(&free, |_| Ask::Provide, is_available)?;
+    script.ask(&free, |_| Ask::Allocate, is_allocated)?;
+    claim(script, &all);
+    expect("allocated", &script.recorded(is_allocated), &free)?;
+    expect(
+        "available",
+        &script.recorded(is_available),
+        &(&free | &available),
+    )?;
+    let awaiting = script.recorded(|node| node.awaiting_decision().is_some() && node.maintenance);
+    expect("awaiting a decision", &awaiting, &in_use)?;
+
+    let accept = |node| Ask::Corrections(CorrectionsCommand::Accept(vec![node]));
+    script.ask(&in_use, accept, |node| node.held.is_none())?;
+    expect(
+        "commanded",
+        &(&script.commanded_since(0) & &in_use),
+        &Nodes::new(),
+    )?;
+    script.ask(&(&in_use & &available), |_| Ask::Allocate, is_allocated)?;
+    script.calm();
+    Ok(())
+}
+
+/// Users ask for each machine: they allocate it, or make it available, which would erase its disks.
+fn claim(script: &mut Script<'_>, nodes: &Nodes) {
+    let available = script.recorded(is_available);
+    for node in nodes {
+        let ask = if available.contains(node) {
+            Ask::Allocate
+        } else {
+            Ask::Provide
+        };
+        script.world.ask(script.world.now(), *node, ask);
+    }
+    script.pass(500);
+}
+
+fn is_available(node: &NodeRecord) -> bool {
+    node.provision_state == ProvisionState::Available
+}
+
+const fn is_allocated(node: &NodeRecord) -> bool {
+    node.allocation_uuid.is_some()
+}

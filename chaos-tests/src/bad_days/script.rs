@@ -1,0 +1,188 @@
+//! What scripts have in common: time that passes while conductors are killed, and requests that are
+//! retried until they have worked.
+
+use crate::plan::Plan;
+use crate::rng::Rng;
+use crate::workload::Ask;
+use crate::world::World;
+use crate::world::net::Host;
+use baton_model::ids::NodeId;
+use baton_model::machine::PowerReading;
+use baton_model::node::record::NodeRecord;
+use std::collections::BTreeSet;
+
+/// How long one step of a script may take: forty paced starts, with takeovers among them.
+const STEP_LIMIT_MS: u64 = 90_000;
+
+/// How long kills go on within one step. At a BMC without sessions, the next conductor waits half a
+/// minute for a command of the former one, and each takeover begins that wait anew.
+const KILLS_MS: u64 = 20_000;
+
+/// How long a killed conductor stays away, and how long all of them run until the next kill.
+const AWAY_MS: (u64, u64) = (500, 2500);
+const TOGETHER_MS: (u64, u64) = (1500, 5000);
+
+/// How often a script looks at the world, and how often it repeats a request.
+const LOOK_MS: u64 = 100;
+const RETRY_MS: u64 = 2000;
+
+pub(super) type Nodes = BTreeSet<NodeId>;
+
+/// A world, and the conductor that is killed in it.
+pub(super) struct Script<'a> {
+    pub(super) world: &'a mut World,
+    pub(super) plan: Plan,
+    /// Whether conductors are killed while time passes.
+    pub(super) kills: bool,
+    chance: Rng,
+    killed: Option<Host>,
+    next_at: u64,
+}
+
+impl<'a> Script<'a> {
+    pub(super) fn new(world: &'a mut World, plan: Plan) -> Self {
+        Self {
+            world,
+            plan,
+            kills: false,
+            chance: Rng::seeded(plan.seed).child("bad day"),
+            killed: None,
+            next_at: 0,
+        }
+    }
+
+    /// Lets time pass.
+    pub(super) fn pass(&mut self, span_ms: u64) {
+        for _ in 0..span_ms.div_ceil(LOOK_MS) {
+            self.world.wait(LOOK_MS, LOOK_MS, |_| false);
+            self.kill_or_restart();
+        }
+    }
+
+    fn kill_or_restart(&mut self) {
+        let now = self.world.now();
+        if now < self.next_at {
+            return;
+        }
+        let (low, high) = if let Some(host) = self.killed.take() {
+            self.world.start(host);
+            TOGETHER_MS
+        } else {
+            let hosts = self.world.hosts();
+            let Some(host) = self.chance.pick(&hosts).copied().filter(|_| self.kills) else {
+                return;
+            };
+            let trace = self.world.trace();
+            trace.note(format_args!("NEMESIS kills conductor {host}"));
+            *self.world.nemesis.made.entry("kill").or_default() += 1;
+            self.world.kill(host);
+            self.killed = Some(host);
+            AWAY_MS
+        };
+        self.next_at = now + self.chance.between(low, high);
+    }
+
+    /// Ends the kills, and waits until all conductors run.
+    pub(super) fn calm(&mut self) {
+        self.kills = false;
+        self.pass(AWAY_MS.1 + LOOK_MS);
+    }
+
+    /// Waits until a condition holds.
+    pub(super) fn until(
+        &mut self,
+        what: &str,
+        holds: impl Fn(&Self) -> bool,
+    ) -> Result<(), String> {
+        let (began, kills) = (self.world.now(), self.kills);
+        while !holds(self) {
+            let waited = self.world.now() - began;
+            if waited >= STEP_LIMIT_MS {
+                return Err(format!("not within {STEP_LIMIT_MS} ms: {what}"));
+            }
+            self.kills &= waited < KILLS_MS;
+            self.pass(LOOK_MS);
+        }
+        self.kills = kills;
+        self.world.trace().note(format_args!("STEP {what}"));
+        Ok(())
+    }
+
+    /// Sends a request for each of these nodes, again and again, until its record shows the result.
+    pub(super) fn ask(
+        &mut self,
+        nodes: &Nodes,
+        request: impl Fn(NodeId) -> Ask,
+        is_done: impl Fn(&NodeRecord) -> bool,
+    ) -> Result<(), String> {
+        for _ in 0..STEP_LIMIT_MS / RETRY_MS {
+            let open = nodes - &self.recorded(&is_done);
+            if open.is_empty() {
+                return Ok(());
+            }
+            for node in open {
+                self.world.ask(self.world.now(), node, request(node));
+            }
+            self.pass(RETRY_MS);
+        }
+        let open = nodes - &self.recorded(&is_done);
+        let failed = open.first().map(|node| request(*node).to_string());
+        Err(format!("{failed:?} has no effect on {open:?}"))
+    }
+
+    /// Every `step`-th node, from the one with this number on.
+    pub(super) fn every(&self, step: usize, first: usize) -> Nodes {
+        let nodes = self.world.workload.nodes().iter();
+        nodes.skip(first).step_by(step).map(|(id, _)| *id).collect()
+    }
+
+    /// The nodes whose newest record fits.
+    pub(super) fn recorded(&self, fits: impl Fn(&NodeRecord) -> bool) -> Nodes {
+        let fits = |node: &NodeId| {
+            self.world
+                .oracle()
+                .newest(*node)
+                .is_some_and(|one| fits(&one))
+        };
+        self.every(1, 0).into_iter().filter(fits).collect()
+    }
+
+    /// The nodes whose machines are not off.
+    pub(super) fn running(&self) -> Nodes {
+        let machines = self.world.farm().machines().into_iter();
+        let running = machines.filter(|machine| machine.reading() != PowerReading::Off);
+        running.map(|machine| machine.node).collect()
+    }
+
+    /// The nodes whose machines have received a command since this time.
+    pub(super) fn commanded_since(&self, since: u64) -> Nodes {
+        let machines = self.world.farm().machines().into_iter();
+        machines
+            .filter(|machine| machine.ledger.iter().any(|one| one.arrived >= since))
+            .map(|machine| machine.node)
+            .collect()
+    }
+
+    /// The addresses of their BMCs.
+    pub(super) fn addresses(&self, nodes: &Nodes) -> Vec<Box<str>> {
+        let all = self.world.workload.nodes().iter();
+        let chosen = all.filter(|(node, _)| nodes.contains(node));
+        chosen.map(|(_, address)| address.clone()).collect()
+    }
+
+    /// Somebody presses the power button of each of these machines.
+    pub(super) fn press(&self, nodes: &Nodes) {
+        for address in self.addresses(nodes) {
+            self.world.farm().press(&address);
+        }
+    }
+}
+
+/// Compares two sets of nodes.
+pub(super) fn expect(what: &str, found: &Nodes, expected: &Nodes) -> Result<(), String> {
+    if found == expected {
+        return Ok(());
+    }
+    let (extra, missing) = (found - expected, expected - found);
+    Err(format!("{what}: also {extra:?}, but not {missing:?}"))
+}

@@ -1,0 +1,84 @@
+//! Power sync corrects no more machines than its limit allows, and starts keep their distance.
+
+use super::{moment, short};
+use crate::world::World;
+use baton_model::ids::NodeId;
+use baton_model::node::core::Safeguards;
+use baton_model::node::intent::IntentKind;
+use baton_model::node::power::{PowerRequest, PowerState};
+use std::collections::BTreeSet;
+
+/// A power change that nobody was waiting for: a correction, or one of a bulk action.
+struct Change {
+    at: u64,
+    node: NodeId,
+    request: PowerRequest,
+    /// Power sync has decided it alone.
+    is_automatic: bool,
+}
+
+/// All of them, by the time at which they took the lock.
+fn changes(world: &World) -> Vec<Change> {
+    let machines: BTreeSet<NodeId> = world.workload.nodes().iter().map(|(id, _)| *id).collect();
+    let mut changes = Vec::new();
+    for (node, versions) in world.oracle().nodes() {
+        let records = versions.iter().filter(|_| machines.contains(&node));
+        let records = records.filter_map(|version| Some((version.at, version.record.as_ref()?)));
+        let mut last = None;
+        for (at, record) in records {
+            let Some(intent) = record.intent.as_ref() else {
+                continue;
+            };
+            let is_new = last.replace(intent.id) != Some(intent.id);
+            if let (
+                true,
+                None,
+                IntentKind::Power {
+                    request, caller, ..
+                },
+            ) = (is_new, &intent.request, &intent.kind)
+            {
+                changes.push(Change {
+                    at,
+                    node,
+                    request: *request,
+                    is_automatic: caller.is_none() && record.held.is_none(),
+                });
+            }
+        }
+    }
+    changes.sort_by_key(|change| change.at);
+    changes
+}
+
+/// A run is shorter than the window of the brake, and no script causes differences after a resume.
+pub(super) fn braked(world: &World) -> Vec<String> {
+    let max = Safeguards::default().limit.map_or(0, |limit| limit.max);
+    let automatic = changes(world).into_iter().filter(|one| one.is_automatic);
+    let nodes: BTreeSet<NodeId> = automatic.map(|change| change.node).collect();
+    let count = nodes.len();
+    let too_many = count > max as usize;
+    Vec::from_iter(
+        too_many.then(|| format!("power sync corrected {count} machines; {max} are allowed")),
+    )
+}
+
+/// All machines are in one rack.
+pub(super) fn paced(world: &World) -> Vec<String> {
+    let interval = Safeguards::default().start_interval;
+    let mut starts = changes(world);
+    starts.retain(|change| change.request.target() == PowerState::On);
+    let pairs = starts.iter().zip(starts.iter().skip(1));
+    pairs
+        .filter(|(first, second)| u128::from(second.at - first.at) < interval.as_millis())
+        .map(|(first, second)| {
+            format!(
+                "node {} began a start at {}, and node {} already at {}",
+                short(first.node),
+                moment(first.at),
+                short(second.node),
+                moment(second.at)
+            )
+        })
+        .collect()
+}

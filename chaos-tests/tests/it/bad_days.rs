@@ -1,0 +1,50 @@
+//! Events that hit a whole rack, with conductors killed meanwhile.
+
+use super::seeds::assert_clean;
+use baton_chaos_tests::plant::Plant;
+use baton_chaos_tests::scenario::{BadDay, Plan, run};
+
+fn survives(day: BadDay) {
+    let report = assert_clean(Plan::on(day, 1));
+    assert!(report.injections["kill"] >= 2, "{:?}", report.injections);
+}
+
+#[test]
+fn technicians_switch_a_rack_off() {
+    survives(BadDay::SwitchedOff);
+}
+
+#[test]
+fn a_hold_keeps_a_rack_off_for_planned_work() {
+    survives(BadDay::PlannedWork);
+}
+
+#[test]
+fn the_power_returns_at_once() {
+    survives(BadDay::ShortOutage);
+}
+
+#[test]
+fn the_power_returns_after_all_nodes_have_a_fault() {
+    survives(BadDay::LongOutage);
+}
+
+#[test]
+fn a_restore_gives_no_running_machine_away() {
+    survives(BadDay::Restore);
+}
+
+#[test]
+fn power_sync_without_its_brake_is_caught() {
+    let report = run(Plan {
+        plant: Plant::NoBrake,
+        ..Plan::on(BadDay::SwitchedOff, 1)
+    });
+    for invariant in ["braked", "paced", "bad_day"] {
+        let is_broken = report
+            .violations
+            .iter()
+            .any(|one| one.invariant == invariant);
+        assert!(is_broken, "{invariant}: {:?}", report.violations);
+    }
+}
