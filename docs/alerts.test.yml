@@ -84,3 +84,38 @@ tests:
       - eval_time: 35m
         alertname: BatonDeploymentsFail
         exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "7 more nodes than half an hour ago are in the state `deploy failed`.", runbook: docs/how-to/deployment.md}}]
+  # Machines that wait for a decision. During a hold, those of the hold raise no alert.
+  - interval: 1m
+    input_series:
+      - {series: 'baton_nodes_held{reason="brake",instance="c1"}', values: "0 0 35x20"}
+      - {series: 'baton_nodes_held{reason="brake",instance="c2"}', values: "0 0 35x20"}
+      - {series: 'baton_nodes_held{reason="outage",instance="c1"}', values: "0 0 12x20"}
+      - {series: 'baton_nodes_held{reason="fault",instance="c1"}', values: "0 0 2x20"}
+      - {series: 'baton_nodes_held{reason="restore",instance="c1"}', values: "0 0 6x20"}
+      - {series: 'baton_nodes_held{reason="hold",instance="c1"}', values: "0 40x800"}
+      - {series: 'baton_power_corrections_held{instance="c1"}', values: "1x750 0x50"}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: BatonCorrectionsBraked}
+      - eval_time: 4m
+        alertname: BatonCorrectionsBraked
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "35 machines have changed their power state at once. Power sync corrects none until an operator decides.", runbook: docs/how-to/power-outage.md}}]
+      - {eval_time: 1m, alertname: BatonMachinesOffAfterOutage}
+      - eval_time: 4m
+        alertname: BatonMachinesOffAfterOutage
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "12 machines ran before a power outage, and are off. `baton corrections resume` starts them.", runbook: docs/how-to/power-outage.md}}]
+      - {eval_time: 1m, alertname: BatonMachinesOffWithFault}
+      - eval_time: 4m
+        alertname: BatonMachinesOffWithFault
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "2 machines are not started because of a hardware fault. `baton corrections` shows it.", runbook: docs/how-to/power-outage.md}}]
+      - {eval_time: 4m, alertname: BatonRestoredMachinesWait}
+      - eval_time: 8m
+        alertname: BatonRestoredMachinesWait
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "6 machines were free in the restored backup, and may be in use now.", runbook: docs/how-to/backup.md}}]
+      - {eval_time: 11h, alertname: BatonCorrectionsHeldLong}
+      - eval_time: 730m
+        alertname: BatonCorrectionsHeldLong
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Power corrections have been held for 12 hours. `baton corrections resume` ends the hold.", runbook: docs/how-to/planned-shutdown.md}}]
+      - {eval_time: 730m, alertname: BatonMachinesLeftAfterHold}
+      - eval_time: 760m
+        alertname: BatonMachinesLeftAfterHold
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "The hold on corrections has ended, and 40 machines still wait for a decision.", runbook: docs/how-to/planned-shutdown.md}}]

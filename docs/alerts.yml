@@ -49,6 +49,48 @@ groups:
         annotations:
           summary: "Power sync has switched {{ $value | printf \"%.0f\" }} machines in 10 minutes. Something else switches them: another cluster, an Ironic, or the power of a rack."
           runbook: docs/explanation/power-sync.md
+      - alert: BatonCorrectionsBraked
+        expr: max(baton_nodes_held{reason="brake"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} machines have changed their power state at once. Power sync corrects none until an operator decides."
+          runbook: docs/how-to/power-outage.md
+      - alert: BatonMachinesOffAfterOutage
+        expr: max(baton_nodes_held{reason="outage"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} machines ran before a power outage, and are off. `baton corrections resume` starts them."
+          runbook: docs/how-to/power-outage.md
+      - alert: BatonMachinesOffWithFault
+        expr: max(baton_nodes_held{reason="fault"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} machines are not started because of a hardware fault. `baton corrections` shows it."
+          runbook: docs/how-to/power-outage.md
+      - alert: BatonRestoredMachinesWait
+        expr: max(baton_nodes_held{reason="restore"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} machines were free in the restored backup, and may be in use now."
+          runbook: docs/how-to/backup.md
+      - alert: BatonCorrectionsHeldLong
+        expr: max(baton_power_corrections_held) > 0
+        for: 12h
+        labels: {severity: warning}
+        annotations:
+          summary: "Power corrections have been held for 12 hours. `baton corrections resume` ends the hold."
+          runbook: docs/how-to/planned-shutdown.md
+      - alert: BatonMachinesLeftAfterHold
+        expr: max(baton_nodes_held{reason="hold"}) > 0 and max(baton_power_corrections_held) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The hold on corrections has ended, and {{ $value }} machines still wait for a decision."
+          runbook: docs/how-to/planned-shutdown.md
       - alert: BatonManyBmcsFail
         expr: max(baton_nodes_with_fault{fault="power failure"}) > 10
         for: 10m

@@ -34,6 +34,11 @@ nav:
           - how-to/baselines.md
           - how-to/health.md
           - how-to/console.md
+      - Manage power:
+          - how-to/racks.md
+          - how-to/planned-shutdown.md
+          - how-to/power-outage.md
+          - how-to/emergency-stop.md
       - Connect services:
           - how-to/nova.md
           - how-to/notifications.md

@@ -6,9 +6,12 @@ use clap::Command;
 const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Inspect the fleet",
-        &["status", "top", "nodes", "node", "console"],
+        &["status", "top", "nodes", "node", "rack", "console"],
     ),
-    ("Change machines", &["power", "baseline", "lock", "import"]),
+    (
+        "Change machines",
+        &["power", "corrections", "baseline", "lock", "import"],
+    ),
     (
         "Run conductors",
         &[
@@ -28,7 +31,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
 const EXAMPLES: [&str; 4] = [
     "baton dev --demo",
     "baton nodes state=active",
-    "baton power off 'rack1-*' --dry-run",
+    "baton power off 'node[01-40]' --dry-run",
     "baton cluster status",
 ];
 

@@ -57,6 +57,22 @@ impl ClientError {
     }
 }
 
+/// The text of an error response of the admin endpoint or of the Bare Metal API, which may have it
+/// as JSON within a string.
+#[must_use]
+pub fn error_text(response: &Value) -> Option<String> {
+    let text = |value: &Value| value.as_str().map(str::to_owned);
+    let message = &response["error_message"];
+    text(&response["error"])
+        .or_else(|| text(&response["error"]["message"]))
+        .or_else(|| text(&response["faultstring"]))
+        .or_else(|| text(&message["faultstring"]))
+        .or_else(|| {
+            let inner: Value = serde_json::from_str(message.as_str()?).ok()?;
+            text(&inner["faultstring"])
+        })
+}
+
 /// Speaks to one server.
 #[derive(Debug)]
 pub struct Client {
@@ -165,6 +181,42 @@ impl Client {
             Ok(answer) => answer.map_err(ClientError::because(what)),
             Err(late) => Err(ClientError::because(what)(late)),
         }
+    }
+
+    /// Sends a `POST` whose response has a JSON document in each line, and passes them to
+    /// `on_line` as they arrive. Returns the status, and the body of an error response.
+    ///
+    /// # Errors
+    /// The response pauses for too long, breaks off, or is no JSON.
+    pub async fn post_for_lines(
+        &self,
+        path: &str,
+        body: &Value,
+        mut on_line: impl FnMut(Value),
+    ) -> Result<(u16, Value), ClientError> {
+        let request = self.request(&Method::POST, path, Bytes::from(body.to_string()));
+        let exchange = async {
+            let response = timeout(LIMIT, self.http.request(request)).await??;
+            let (status, mut body) = (response.status(), response.into_body());
+            let mut pending = Vec::new();
+            while let Some(frame) = timeout(LIMIT, body.frame()).await? {
+                pending.extend_from_slice(&frame?.into_data().unwrap_or_default());
+                if pending.len() > ANSWER_BYTES_MAX {
+                    return Err("a line of the response is too long".into());
+                }
+                let end = pending.iter().rposition(|byte| *byte == b'\n');
+                if let Some(end) = end.filter(|_| status.is_success()) {
+                    let lines: Vec<u8> = pending.drain(..=end).collect();
+                    for line in serde_json::Deserializer::from_slice(&lines).into_iter() {
+                        on_line(line?);
+                    }
+                }
+            }
+            let rest = serde_json::from_slice(&pending).unwrap_or_default();
+            Ok::<_, Box<dyn Error + Send + Sync>>((status.as_u16(), rest))
+        };
+        let what = format!("POST {}{path} got no complete response", self.base);
+        exchange.await.map_err(ClientError::because(what))
     }
 
     /// Writes the answer to a new file, whole or not at all; how many bytes it has.

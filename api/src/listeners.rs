@@ -4,7 +4,7 @@
 use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
-use crate::admin::{AdminApi, AdminToken, ApiPorts};
+use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder};
 use crate::audit::AuditLog;
 use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
@@ -128,6 +128,15 @@ where
         return refused.into_response();
     }
     let request = Request::from_parts(parts, body);
+    if request.uri().path().starts_with("/admin/v1/bulk/") {
+        let (mut parts, body) = match operators.admit(request, is_open) {
+            Ok(request) => request.into_parts(),
+            Err(refused) => return refused,
+        };
+        let forwarder = Forwarder::new(api, &parts);
+        parts.extensions.insert(forwarder);
+        return operators.handle(Request::from_parts(parts, body)).await;
+    }
     if !request.uri().path().starts_with("/v1") {
         return operators.handle(request).await;
     }
@@ -146,8 +155,12 @@ where
     F: Fn(Request<Incoming>) -> A + Clone + Send + Sync + 'static,
     A: Future<Output = Response> + Send + 'static,
 {
-    move |request| {
+    move |mut request: Request<Incoming>| {
         let log = log.clone();
+        // A bulk action writes a line for each of its nodes.
+        if let Some(log) = &log {
+            request.extensions_mut().insert(Arc::clone(log));
+        }
         let line = log.as_ref().and_then(|_| AuditLog::before(&request));
         let answering = answer(request);
         Box::pin(async move {

@@ -3,6 +3,7 @@
 use super::ClientError;
 use super::nodes::Node;
 use futures_util::{StreamExt as _, stream};
+use serde_json::Value;
 use std::cell::Cell;
 
 /// How fast, and how far.
@@ -36,9 +37,40 @@ impl Pace {
         stream::iter(nodes)
             .for_each_concurrent(self.at_once.max(1), &one)
             .await;
-        let (all, done, failed) = (nodes.len(), done.get(), failed.get());
+        let outcome = Outcome {
+            all: nodes.len() as u64,
+            done: done.get(),
+            failed: failed.get() as u64,
+            is_stopped: failed.get() > self.failures_max,
+        };
+        outcome.report(tell)
+    }
+}
+
+/// How many machines have succeeded and failed.
+pub(super) struct Outcome {
+    all: u64,
+    done: u64,
+    failed: u64,
+    is_stopped: bool,
+}
+
+impl Outcome {
+    /// From the last line of a conductor's response to a bulk action.
+    pub(super) fn of(line: &Value) -> Self {
+        let count = |key: &str| line[key].as_u64().unwrap_or(0);
+        Self {
+            all: count("total"),
+            done: count("done"),
+            failed: count("failed"),
+            is_stopped: line["stopped"] == true,
+        }
+    }
+
+    pub(super) fn report(self, tell: &dyn Fn(&str)) -> Result<(), ClientError> {
+        let (all, done, failed) = (self.all, self.done, self.failed);
         let result = format!("{done} of {all} machines succeeded");
-        if failed > self.failures_max {
+        if self.is_stopped {
             return Err(ClientError::new(format!(
                 "stopped after {failed} failures: {result}"
             )));

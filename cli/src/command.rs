@@ -1,90 +1,20 @@
 //! The commands of the command line that ask a running conductor.
 
+use super::args::{AdminArgs, FormArgs, load, names};
 use super::baseline::BaselineArgs;
 use super::batch::Pace;
 use super::console::ConsoleArgs;
+use super::corrections::CorrectionsCommand;
 use super::import::{IronicArgs, Move, secrets};
 use super::power::{Plan, PowerAction};
+use super::racks::RackCommand;
 use super::screen::repeat;
 use super::{ClientError, Operator, doctor, support};
-use baton_config::{Config, Environment};
 use baton_model::port::BoxFuture;
-use clap::{Args, Subcommand};
-use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
+use clap::Subcommand;
+use clap_complete::engine::ArgValueCompleter;
 use futures_util::future::LocalBoxFuture;
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// Which conductor to ask.
-#[derive(Clone, Debug, Args)]
-pub struct AdminArgs {
-    /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
-    #[arg(long, short, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Admin endpoint of any conductor. Default: `[admin] listen` in the configuration.
-    #[arg(long, value_name = "HOST:PORT")]
-    admin: Option<String>,
-}
-
-impl AdminArgs {
-    fn operator(&self) -> Result<Operator, ClientError> {
-        Operator::new(&load(self.config.as_deref())?, self.admin.as_deref())
-    }
-}
-
-/// In which form the answer is wanted.
-#[derive(Clone, Debug, Args)]
-pub struct FormArgs {
-    /// Print JSON.
-    #[arg(long)]
-    json: bool,
-    /// Output format, as in `kubectl` and `openstack`.
-    #[arg(short, long, value_name = "FORMAT", value_parser = ["json"], hide = true)]
-    output: Option<String>,
-}
-
-impl FormArgs {
-    const fn is_json(&self) -> bool {
-        self.json || self.output.is_some()
-    }
-}
-
-/// The names of nodes that begin like this, for a shell that completes them.
-fn names(current: &OsStr) -> Vec<CompletionCandidate> {
-    /// Nobody waits longer for a Tab.
-    const PATIENCE: Duration = Duration::from_secs(2);
-    let ask = async |start: &str| {
-        let admin = AdminArgs {
-            config: None,
-            admin: None,
-        };
-        let operator = admin.operator()?;
-        operator.selected(&format!("{start}*"), &|_| {}).await
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    let found = current
-        .to_str()
-        .zip(runtime.ok())
-        .and_then(|(start, runtime)| {
-            let asked =
-                runtime.block_on(async { tokio::time::timeout(PATIENCE, ask(start)).await });
-            asked.ok()?.ok()
-        });
-    let nodes = found.into_iter().flatten();
-    nodes
-        .map(|node| CompletionCandidate::new(node.name))
-        .collect()
-}
-
-/// The configuration that a command names, or that of this computer's conductor.
-fn load(file: Option<&Path>) -> Result<Config, ClientError> {
-    Config::load(Config::file(file), &Environment::of_process()).map_err(ClientError::because(
-        "could not load the configuration".to_owned(),
-    ))
-}
+use std::path::PathBuf;
 
 /// What operators ask about machines.
 #[derive(Debug, Subcommand)]
@@ -103,8 +33,8 @@ pub enum FleetCommand {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// Node names or patterns, such as `rack1-*`, and filters, such as `state=active` or
-        /// `power=off`. Default: all nodes.
+        /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
+        /// `rack=r12` or `state=active`. Default: all nodes.
         #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
         select: Vec<String>,
         /// As text or JSON.
@@ -173,14 +103,19 @@ pub enum FleetCommand {
         admin: AdminArgs,
         /// The power action.
         action: PowerAction,
-        /// Node names or patterns, such as `rack1-*`, and filters, such as `group=r12` or
-        /// `power=off`. Nodes in maintenance are skipped unless they are named.
+        /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
+        /// `rack=r12` or `power=off`. Nodes in maintenance are skipped unless they are named.
         #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
         select: Vec<String>,
         /// List the selected machines and change nothing.
         #[arg(long)]
         dry_run: bool,
-        /// Skip the confirmation prompt, which appears on a terminal for more than one machine.
+        /// With `off`: include machines in maintenance, end running operations, and do not stop
+        /// after failures.
+        #[arg(long, conflicts_with_all = ["at_once", "failures"])]
+        emergency: bool,
+        /// Skip the confirmation prompt, which appears for more than one machine. There is none if
+        /// standard input is not a terminal, as in a pipe or with `ssh HOST baton power`.
         #[arg(long, short)]
         yes: bool,
         /// Maximum number of concurrent power actions.
@@ -189,6 +124,32 @@ pub enum FleetCommand {
         /// Number of failures to tolerate. After one more, no further action is started.
         #[arg(long, value_name = "N", default_value_t = 5)]
         failures: usize,
+    },
+    /// Show, hold, resume or accept the corrections of power sync.
+    #[command(args_conflicts_with_subcommands = true)]
+    Corrections {
+        /// The conductor.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormArgs,
+        /// What to do.
+        #[command(subcommand)]
+        command: Option<CorrectionsCommand>,
+    },
+    /// List the racks, or assign nodes to one.
+    #[command(args_conflicts_with_subcommands = true)]
+    Rack {
+        /// The conductor.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormArgs,
+        /// What to do.
+        #[command(subcommand)]
+        command: Option<RackCommand>,
     },
     /// Compare BIOS settings and firmware versions with a baseline, or apply it.
     Baseline {
@@ -343,6 +304,7 @@ impl FleetCommand {
                     action,
                     select,
                     dry_run,
+                    emergency,
                     yes,
                     at_once,
                     failures,
@@ -350,6 +312,7 @@ impl FleetCommand {
                     let plan = Plan {
                         action,
                         select: select.join(" "),
+                        is_emergency: emergency,
                         is_trial: dry_run,
                         is_sure: yes,
                         pace: Pace {
@@ -358,6 +321,22 @@ impl FleetCommand {
                         },
                     };
                     return admin.operator()?.power(plan, tell, warn).await;
+                }
+                Self::Corrections {
+                    admin,
+                    form,
+                    command,
+                } => {
+                    let command = command.unwrap_or(CorrectionsCommand::List { admin, form });
+                    command.run(warn).await?
+                }
+                Self::Rack {
+                    admin,
+                    form,
+                    command,
+                } => {
+                    let command = command.unwrap_or(RackCommand::List { admin, form });
+                    command.run().await?
                 }
                 Self::Baseline { admin, args, form } => {
                     let operator = admin.operator()?;

@@ -1,13 +1,16 @@
 //! The commands that ask a running conductor, on its admin endpoint. The `baton` program puts them together with those that run one.
 
+mod args;
 mod baseline;
 mod batch;
 mod command;
 mod console;
+mod corrections;
 mod doctor;
 mod import;
 mod nodes;
 mod power;
+mod racks;
 mod screen;
 mod sensors;
 mod status;
@@ -21,7 +24,7 @@ pub use import::IronicArgs;
 pub use power::PowerAction;
 
 use baton_api::AdminToken;
-use baton_api::client::{Client, ClientError};
+use baton_api::client::{Client, ClientError, error_text};
 use baton_config::Config;
 use baton_config::tls::authorities;
 use hyper::Method;
@@ -119,6 +122,31 @@ impl Operator {
         })
     }
 
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<(u16, Value), ClientError> {
+        let response = self.client.send(method, path, body).await;
+        response.map_err(ClientError::because(self.silent.clone()))
+    }
+
+    /// The body of a successful response, or the text of an error response.
+    fn checked(&self, status: u16, body: Value) -> Result<Value, ClientError> {
+        if (200..300).contains(&status) {
+            return Ok(body);
+        }
+        let unknown = || format!("{} responded with {status}: {body}", self.client.base);
+        let error = error_text(&body).unwrap_or_else(unknown);
+        if is_unknown_path(status, &body) {
+            let text = format!("{error} The conductor may run an older version than this program.");
+            return Err(ClientError::new(text));
+        }
+        let advice = if status == 401 { self.needs_login } else { "" };
+        Err(ClientError::new(format!("{error}{advice}")))
+    }
+
     async fn ask(
         &self,
         method: Method,
@@ -126,24 +154,15 @@ impl Operator {
         body: Option<Value>,
     ) -> Result<Value, ClientError> {
         let deadline = Instant::now() + self.lock_wait;
-        let (status, error) = loop {
-            let answered = self.client.send(method.clone(), path, body.clone()).await;
-            let (status, answer) = answered.map_err(ClientError::because(self.silent.clone()))?;
-            if (200..300).contains(&status) {
-                return Ok(answer);
-            }
-            let error = complaint(&answer);
-            let error = error.unwrap_or_else(|| {
-                format!("{} responded with {status}: {answer}", self.client.base)
-            });
+        loop {
+            let (status, response) = self.send(method.clone(), path, body.clone()).await?;
             // Other conflicts, such as a name that is taken, do not pass.
-            if status != 409 || !error.contains("is locked by") || Instant::now() >= deadline {
-                break (status, error);
+            let is_locked = status == 409 && response.to_string().contains("is locked by");
+            if !is_locked || Instant::now() >= deadline {
+                return self.checked(status, response);
             }
             tokio::time::sleep(LOOK_EVERY).await;
-        };
-        let advice = if status == 401 { self.needs_login } else { "" };
-        Err(ClientError::new(format!("{error}{advice}")))
+        }
     }
 
     async fn post(&self, path: &str, body: Value) -> Result<Value, ClientError> {
@@ -318,17 +337,9 @@ impl Operator {
     }
 }
 
-/// The reason in a refusal, of the admin endpoint or of the Bare Metal API, which may have it as a text within the text.
-fn complaint(answer: &Value) -> Option<String> {
-    let text = |value: &Value| value.as_str().map(str::to_owned);
-    let told = &answer["error_message"];
-    text(&answer["error"])
-        .or_else(|| text(&answer["error"]["message"]))
-        .or_else(|| text(&told["faultstring"]))
-        .or_else(|| {
-            let inner: Value = serde_json::from_str(told.as_str()?).ok()?;
-            text(&inner["faultstring"])
-        })
+/// Whether the admin endpoint does not have the path of a request.
+fn is_unknown_path(status: u16, body: &Value) -> bool {
+    status == 404 && body["error"] == "Unknown path."
 }
 
 fn list(value: &Value) -> &[Value] {

@@ -11,6 +11,7 @@ pub(super) struct Node {
     pub(super) state: String,
     power: &'static str,
     conductor: String,
+    rack: String,
     pub(super) is_in_maintenance: bool,
     pub(super) is_protected: bool,
 }
@@ -42,6 +43,7 @@ pub(super) fn read(fleet: &Value) -> Vec<Node> {
             _ => "unknown",
         },
         conductor: word("conductors", "conductor", row),
+        rack: word("racks", "rack", row),
         is_in_maintenance: in_maintenance.contains(&row),
         is_protected: protected.contains(&row),
     };
@@ -51,7 +53,7 @@ pub(super) fn read(fleet: &Value) -> Vec<Node> {
 }
 
 fn table(nodes: Vec<Node>) -> String {
-    let mut rows = vec![["NAME", "STATE", "POWER", "CONDUCTOR", ""].map(str::to_owned)];
+    let mut rows = vec![["NAME", "STATE", "POWER", "CONDUCTOR", "RACK", ""].map(str::to_owned)];
     rows.extend(nodes.into_iter().map(|node| {
         let special = if node.is_in_maintenance {
             "maintenance"
@@ -63,10 +65,18 @@ fn table(nodes: Vec<Node>) -> String {
             node.state,
             node.power.to_owned(),
             node.conductor,
+            node.rack,
             special.to_owned(),
         ]
     }));
     columns(&rows)
+}
+
+/// A selector as the query of a URL.
+pub(super) fn select_query(select: &str) -> String {
+    form_urlencoded::Serializer::new(String::new())
+        .append_pair("select", select)
+        .finish()
 }
 
 impl Operator {
@@ -76,9 +86,7 @@ impl Operator {
         select: &str,
         warn: &dyn Fn(&str),
     ) -> Result<Vec<Node>, ClientError> {
-        let query: String = form_urlencoded::Serializer::new(String::new())
-            .append_pair("select", select)
-            .finish();
+        let query = select_query(select);
         let fleet = self.get(&format!("/admin/v1/fleet?{query}")).await?;
         if let Some(warning) = fleet["warning"].as_str() {
             warn(warning);
@@ -100,7 +108,7 @@ impl Operator {
         let node = |node: Node| {
             json!({
                 "name": node.name, "provision_state": node.state, "power": node.power, "conductor": node.conductor,
-                "maintenance": node.is_in_maintenance,
+                "rack": node.rack, "maintenance": node.is_in_maintenance,
             })
         };
         let nodes: Vec<Value> = nodes.into_iter().map(node).collect();
@@ -116,12 +124,12 @@ mod tests {
     fn nodes_are_listed_by_name() {
         let fleet = json!({
             "name": ["b", "a"], "states": ["active", "available"], "state": [1, 0], "power": [2, 0], "conductors": ["", "c1"],
-            "conductor": [1, 0], "in_maintenance": [0],
+            "conductor": [1, 0], "in_maintenance": [0], "racks": ["r1"], "rack": [0, 0],
         });
         let wanted = "\
-NAME  STATE      POWER    CONDUCTOR
-a     active     unknown  -
-b     available  on       c1         maintenance
+NAME  STATE      POWER    CONDUCTOR  RACK
+a     active     unknown  -          r1
+b     available  on       c1         r1    maintenance
 ";
         assert_eq!(table(read(&fleet)), wanted);
     }

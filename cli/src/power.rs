@@ -1,19 +1,20 @@
-//! `baton power`: switches many machines, some at a time, and stops by itself when too many fail.
+//! `baton power`: asks a conductor for a bulk action, after a confirmation, and prints its results.
 
-use super::batch::Pace;
-use super::nodes::Node;
+mod legacy;
+
+use super::batch::{Outcome, Pace};
+use super::nodes::{Node, select_query};
 use super::screen::confirm;
-use super::{ClientError, Operator};
+use super::status::word;
+use super::{ClientError, Operator, is_unknown_path, list};
 use baton_model::node::power::PowerRequest;
+use clap::ValueEnum as _;
 use hyper::Method;
 use serde_json::{Value, json};
-use std::time::Duration;
-
-/// How long one machine may take; large servers need minutes for a restart.
-const LIMIT: Duration = Duration::from_secs(900);
+use std::io::IsTerminal as _;
 
 /// What is done to machines.
-#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum PowerAction {
     /// Power on.
     On,
@@ -42,141 +43,158 @@ impl PowerAction {
 /// Which machines, and how many at a time.
 pub(super) struct Plan {
     pub(super) action: PowerAction,
-    /// Their nodes, in the words of `/admin/v1/fleet`.
+    /// The selector of their nodes.
     pub(super) select: String,
+    pub(super) is_emergency: bool,
     pub(super) is_trial: bool,
     /// Nobody is asked.
     pub(super) is_sure: bool,
     pub(super) pace: Pace,
 }
 
-/// Machines that were selected.
-struct Selected {
-    nodes: Vec<Node>,
-    /// How many are left out, since somebody may have his hands in them.
-    in_maintenance: usize,
+impl Plan {
+    fn path(&self) -> String {
+        let action = self.action.to_possible_value();
+        let action = action.as_ref().map_or("", |value| value.get_name());
+        let emergency = if self.is_emergency { "emergency-" } else { "" };
+        format!("/admin/v1/bulk/{emergency}{action}")
+    }
+
+    /// Shows a preview, and asks if it has several machines. Whether to go on.
+    fn review(
+        &self,
+        preview: &Value,
+        tell: &dyn Fn(&str),
+        warn: &dyn Fn(&str),
+    ) -> Result<bool, ClientError> {
+        if let Some(warning) = preview["warning"].as_str() {
+            warn(warning);
+        }
+        if preview["skipped"].as_u64() > Some(0) {
+            warn(&format!(
+                "skipped machines in maintenance: {}; name a machine to include it",
+                preview["skipped"]
+            ));
+        }
+        let names: Vec<String> = list(&preview["names"]).iter().map(word).collect();
+        if names.is_empty() {
+            return Err(ClientError::new(format!(
+                "no node matches `{}`",
+                self.select
+            )));
+        }
+        if self.is_trial {
+            tell(&names.join("\n"));
+            tell(&format!("{} machines; nothing was changed", names.len()));
+            return Ok(false);
+        }
+        let emergency = if self.is_emergency { "emergency " } else { "" };
+        let what = format!("{emergency}{}", self.action.request());
+        if names.len() > 1 && !self.is_sure && !confirm(&question_of(&what, preview)) {
+            return Err(ClientError::new("nothing was changed"));
+        }
+        Ok(true)
+    }
 }
 
-impl Selected {
-    /// Takes those that may be switched. A machine in maintenance has to be named.
-    fn of(nodes: Vec<Node>, select: &str) -> Self {
-        let is_named = |node: &Node| select.split_whitespace().any(|word| word == node.name);
-        let (taken, left): (Vec<Node>, Vec<Node>) = nodes
-            .into_iter()
-            .partition(|node| !node.is_in_maintenance || is_named(node));
-        Self {
-            nodes: taken,
-            in_maintenance: left.len(),
-        }
-    }
+/// These nodes in the form of a conductor's preview.
+fn preview_of(nodes: &[Node]) -> Value {
+    let count = |is: fn(&Node) -> bool| nodes.iter().filter(|node| is(node)).count();
+    json!({
+        "names": nodes.iter().map(|node| node.name.as_str()).collect::<Value>(),
+        "active": count(|node| node.state == "active"),
+        "protected": count(|node| node.is_protected),
+        "in_maintenance": count(|node| node.is_in_maintenance),
+    })
 }
 
 /// What is asked before something is done to these machines.
 pub(super) fn question(what: &str, nodes: &[Node]) -> String {
-    let count = |what: &str, is: fn(&Node) -> bool| {
-        let count = nodes.iter().filter(|node| is(node)).count();
-        (count > 0).then(|| format!("{count} {what}"))
-    };
-    let special = [
-        count("active", |node| node.state == "active"),
-        count("protected", |node| node.is_protected),
-        count("in maintenance", |node| node.is_in_maintenance),
-    ];
+    question_of(what, &preview_of(nodes))
+}
+
+fn question_of(what: &str, preview: &Value) -> String {
+    let special = ["active", "protected", "in_maintenance", "locked"].map(|key| {
+        let count = preview[key].as_u64().filter(|count| *count > 0)?;
+        Some(format!("{count} {}", key.replace('_', " ")))
+    });
     let special: Vec<String> = special.into_iter().flatten().collect();
     let special = if special.is_empty() {
         String::new()
     } else {
         format!(" ({})", special.join(", "))
     };
-    format!("{what}: {} machines{special}?", nodes.len())
+    let count = list(&preview["names"]).len();
+    format!("{what}: {count} machines{special}?")
 }
 
 impl Operator {
-    /// The nodes that are to be switched.
-    async fn to_switch(&self, select: &str, warn: &dyn Fn(&str)) -> Result<Selected, ClientError> {
-        if select.trim().is_empty() {
-            // As an empty variable of a script leaves it.
-            let text = "the selector is empty; `*` selects all nodes";
-            return Err(ClientError::new(text));
-        }
-        let selected = Selected::of(self.selected(select, warn).await?, select);
-        if selected.in_maintenance > 0 {
-            warn(&format!(
-                "skipped machines in maintenance: {}; name a machine to include it",
-                selected.in_maintenance
-            ));
-        }
-        if selected.nodes.is_empty() {
-            return Err(ClientError::new(format!("no node matches `{select}`")));
-        }
-        Ok(selected)
-    }
-
-    /// Switches one machine, and waits until it is as wanted.
-    async fn switch(&self, name: &str, action: PowerAction) -> Result<(), ClientError> {
-        let path = format!("/v1/nodes/{name}/states");
-        let request = action.request();
-        let body = json!({"target": request.as_str()});
-        self.ask(Method::PUT, &format!("{path}/power"), Some(body))
-            .await?;
-        let rests = |states: &Value| states["target_power_state"].is_null();
-        let states = self.until(&path, LIMIT, rests).await?;
-        if states["power_state"] == request.target().as_str() {
-            return Ok(());
-        }
-        let error = states["last_error"].as_str();
-        let now = || format!("the machine is in state {}", states["power_state"]);
-        Err(ClientError::new(error.map_or_else(now, str::to_owned)))
-    }
-
-    /// Carries out a plan. Each failure and the result are told.
+    /// Carries out a plan, and prints each failure and the result.
     pub(super) async fn power(
         &self,
         plan: Plan,
         tell: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let nodes = self.to_switch(&plan.select, warn).await?.nodes;
-        let many = nodes.len() > 1 && !plan.is_trial && !plan.is_sure;
-        if many && !confirm(&question(&plan.action.request().to_string(), &nodes)) {
-            return Err(ClientError::new("nothing was changed"));
+        if plan.is_emergency && plan.action != PowerAction::Off {
+            return Err(ClientError::new("--emergency works only with `off`"));
         }
-        if plan.is_trial {
-            let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-            tell(&names.join("\n"));
-            tell(&format!("{} machines; nothing was changed", names.len()));
+        if plan.select.trim().is_empty() {
+            // As an empty variable of a script leaves it.
+            let text = "the selector is empty; `*` selects all nodes";
+            return Err(ClientError::new(text));
+        }
+        let path = plan.path();
+        let query = format!("{path}?{}", select_query(&plan.select));
+        let (status, preview) = self.send(Method::GET, &query, None).await?;
+        if is_unknown_path(status, &preview) {
+            return self.power_by_node(&plan, tell, warn).await;
+        }
+        let preview = self.checked(status, preview)?;
+        if !plan.review(&preview, tell, warn)? {
             return Ok(());
         }
-        let switch = async |node: &Node| self.switch(&node.name, plan.action).await;
-        plan.pace.run(&nodes, switch, tell).await
+        // A person has confirmed these machines and no others. An emergency does not start over.
+        let is_confirmed = !plan.is_sure && !plan.is_emergency && std::io::stdin().is_terminal();
+        let body = json!({
+            "select": plan.select,
+            "digest": is_confirmed.then_some(&preview["digest"]),
+            "at_once": plan.pace.at_once,
+            "failures": plan.pace.failures_max,
+        });
+        let (mut reported, mut outcome) = (0, None);
+        let on_line = |line: Value| {
+            let Some(node) = line["node"].as_str() else {
+                outcome = Some(Outcome::of(&line));
+                return;
+            };
+            reported += 1;
+            if let Some(error) = line["error"].as_str() {
+                tell(&format!("{node}: {error}"));
+            }
+        };
+        let response = self.client.post_for_lines(&path, &body, on_line).await;
+        let lost = format!(
+            "lost the conductor after {reported} of {} machines; `baton nodes` shows their states",
+            list(&preview["names"]).len()
+        );
+        let (status, refusal) = response.map_err(ClientError::because(lost.clone()))?;
+        self.checked(status, refusal)?;
+        outcome.ok_or_else(|| ClientError::new(lost))?.report(tell)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::nodes::read;
     use super::*;
 
     #[test]
-    fn machines_in_maintenance_are_switched_by_name_only() {
-        let fleet = json!({
-            "name": ["a", "b", "c", "d"], "states": ["available", "active"], "state": [0, 1, 1, 0],
-            "in_maintenance": [1, 3], "protected": [2],
-        });
-        let all = Selected::of(read(&fleet), "*");
+    fn the_question_names_what_is_special() {
+        let preview =
+            json!({"names": ["a", "b"], "active": 1, "protected": 0, "in_maintenance": 2});
         assert_eq!(
-            (
-                all.nodes.iter().map(|node| node.name.clone()).collect(),
-                all.in_maintenance
-            ),
-            (vec!["a".to_owned(), "c".to_owned()], 2)
+            question_of("power off", &preview),
+            "power off: 2 machines (1 active, 2 in maintenance)?"
         );
-        assert_eq!(
-            question("power off", &all.nodes),
-            "power off: 2 machines (1 active, 1 protected)?"
-        );
-        let named = Selected::of(read(&fleet), "b");
-        assert!(named.nodes.iter().any(|node| node.name == "b"));
-        assert_eq!(named.in_maintenance, 1, "`d` was not named");
     }
 }

@@ -71,6 +71,8 @@ pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> Stri
         lines.push(line);
         let names = names(list(&problem["names"]), count);
         lines.extend((!names.is_empty()).then(|| format!("       {names}")));
+        let select = problem["select"].as_str();
+        lines.extend(select.map(|select| format!("       selector: '{select}'")));
         lines.push(format!("       {}", word(&problem["help"])));
     }
     lines.join("\n")
@@ -97,6 +99,19 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     }
     line("state", word(&node["provision_state"]));
     line("power", power);
+    let held = &node["held"];
+    if let (Some(expected), Some(why)) = (held["expected"].as_str(), held["explanation"].as_str()) {
+        let fault = held["fault"].as_str();
+        let fault = fault.map_or_else(String::new, |fault| format!(": {fault}"));
+        line(
+            "expected",
+            format!("{expected}; not corrected because {why}{fault}"),
+        );
+    }
+    if let Some(request) = node["queued"].as_str() {
+        line("queued", format!("{request}, until its turn in the rack"));
+    }
+    line("rack", word(&node["rack"]));
     if let Some(health) = node["health"].as_str() {
         line("health", health.to_owned());
     }

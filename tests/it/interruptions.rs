@@ -398,3 +398,26 @@ fn a_node_that_waits_for_its_agent_obeys_its_operator() {
     assert!(!other.is_on());
     dev.stop();
 }
+
+#[test]
+fn an_emergency_power_off_ends_a_deployment_and_a_cleaning_for_good() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path(), ENDLESS, false);
+    let [cleaned, deployed] = Node::both(&dev);
+    cleaned.go("manage", "manageable");
+    cleaned.run("clean", steps("deploy", "erase_devices"));
+    deployed.provision("active");
+    for (node, step) in [(&cleaned, "erase_devices"), (&deployed, "write_image")] {
+        eventually(step, || node.has_done("step-started", step).then_some(()));
+    }
+    let output = dev.baton(1, &["power", "off", "--emergency", "*"]);
+    assert!(output.status.success(), "{output:?}");
+    assert!(!cleaned.is_on() && !deployed.is_on());
+    cleaned.rests("clean failed");
+    deployed.rests("deploy failed");
+    // Power sync now enforces the power-off.
+    deployed.press_the_button();
+    eventually("power sync", || (!deployed.is_on()).then_some(()));
+    assert!(!cleaned.is_on());
+    dev.stop();
+}

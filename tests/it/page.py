@@ -1,6 +1,8 @@
 """The page for operators in a real browser.
 
-Usage: page.py <admin URL>; prints `kill` when the conductor of the page is to die, and reads a line once it has.
+Usage: page.py <admin URL> <simulator URL>
+
+It prints `kill` when the conductor of the page is to die, and reads a line once it has.
 """
 
 import json
@@ -16,7 +18,7 @@ import openapi_spec_validator
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect, sync_playwright
 
-base = sys.argv[1]
+base, control = sys.argv[1:]
 MARKUP = "<img src=x onerror=document.title='attacked'>"
 SCREENS: list[tuple[Literal["light", "dark"], int]] = [("light", 1280), ("dark", 1280), ("light", 390)]
 VIEWS = {
@@ -58,7 +60,7 @@ openapi_spec_validator.validate(described)
 for path, methods in described["paths"].items():
     answer = methods.get("get", {}).get("responses", {}).get("200", {}).get("content", {}).get("application/json")
     if answer:
-        asked = path.replace("{node}", "sim-00009")
+        asked = path.replace("{node}", "sim-00009").replace("{action}", "on?select=*")
         jsonschema.validate(json.loads(ask(asked)), answer["schema"])
 
 ask("/v1/nodes/sim-00003/maintenance", "PUT", {"reason": MARKUP})
@@ -115,15 +117,42 @@ with sync_playwright() as playwright:
     # Machines are selected as in a shell, and switched on after a look at which they are.
     page.goto(base + "/")
     page.keyboard.press("/")
-    page.keyboard.type("sim-00001 sim-00002")
+    page.keyboard.type("sim-0000[1-3]")
     page.keyboard.press("Enter")
     page.get_by_role("button", name="Power on").click()
     expect(page.locator("#ask-text")).to_contain_text("2 machines: sim-00001, sim-00002")
+    expect(page.locator("#ask-text")).to_contain_text("Skipped because they are in maintenance: 1")
     page.locator("#ask-yes").click()
-    expect(page.locator("#view")).to_contain_text("2 of 2 done")
+    expect(page.locator("#view")).to_contain_text("2 of 2 done", timeout=20000)
     # The picture follows without a reload.
     page.goto(base + "/#/node/sim-00001")
     expect(page.locator("#view")).to_contain_text("power on", timeout=20000)
+    assert json.loads(ask("/v1/nodes/sim-00003"))["power_state"] == "power off"
+
+    # A machine that is switched off during a hold waits, until the button starts it.
+    page.goto(base + "/")
+    page.get_by_role("button", name="Hold corrections").click()
+    page.locator("#ask-input").fill(MARKUP)
+    page.locator("#ask-yes").click()
+    expect(page.locator("#view")).to_contain_text("hold on all power corrections: " + MARKUP, timeout=20000)
+    urllib.request.urlopen(
+        urllib.request.Request(control + "/v1/machines/1/power", b'{"state": "off"}', method="PUT")
+    ).close()
+    ask("/admin/v1/nodes/sim-00001/sync", "POST")
+    expect(page.locator("#view")).to_contain_text("switched off while corrections were held", timeout=20000)
+    assert not Axe().run(page).response["violations"]
+    page.get_by_role("button", name="Resume all").click()
+    expect(page.locator("#ask-text")).to_contain_text("1 machines: sim-00001")
+    page.locator("#ask-yes").click()
+    expect(page.locator("#view")).to_contain_text("not held", timeout=20000)
+    page.goto(base + "/#/node/sim-00001")
+    expect(page.locator("dd", has_text=re.compile("^power on"))).to_be_visible(timeout=20000)
+
+    # An emergency reaches the machine in maintenance too.
+    page.goto(base + "/#/fleet?select=sim-0000[1-3]")
+    page.get_by_role("button", name="Emergency power-off").click()
+    page.locator("#ask-yes").click()
+    expect(page.locator("#view")).to_contain_text("3 of 3 done", timeout=20000)
     assert not wrong, wrong
 
     # The conductor of the page dies: the page says so, and where the others are.

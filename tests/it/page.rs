@@ -18,6 +18,7 @@ fn the_page_works_in_a_browser() {
     let mut browser = Command::new(tools.with_file_name("python3"))
         .arg(root.join("tests/it/page.py"))
         .arg(format!("http://127.0.0.1:{}", dev.admin(1)))
+        .arg(format!("http://127.0.0.1:{}", dev.control()))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()

@@ -366,6 +366,14 @@ impl Dev {
             .find(|machine| machine["name"] == name)
             .expect("it is simulated")
     }
+
+    /// Runs a command of `baton` against a conductor, without a terminal.
+    pub(crate) fn baton(&self, conductor: u8, arguments: &[&str]) -> std::process::Output {
+        let mut command = Command::new(BATON);
+        command.args(arguments).arg("--config");
+        let output = command.arg(self.config(conductor)).output();
+        output.expect("baton starts")
+    }
 }
 
 impl Drop for Dev {

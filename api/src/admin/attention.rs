@@ -1,7 +1,7 @@
 //! `GET /admin/v1/attention`: what somebody should look at, one entry for each common cause, with what helps.
 //!
 //! Forty machines behind a dead switch are one problem, not forty: nodes whose errors are the same but for names and numbers, and
-//! whose BMCs share a network, are told together.
+//! which share a rack, are told together.
 
 use super::Admin;
 use super::fleet::{each_node, name};
@@ -9,21 +9,23 @@ use super::trouble::Trouble;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
-use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
+use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::state::ConductorStatus;
 use serde::Serialize;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Names that are told of one problem.
 const NAMES_MAX: usize = 100;
 /// Different problems that are told. More of them are one problem of another kind.
 const PROBLEMS_MAX: usize = 100;
-/// From so many nodes on, a network is taken for the common cause.
-const NETWORK_MIN: u64 = 3;
+/// From so many nodes on, a rack is taken for the common cause.
+const RACK_MIN: u64 = 3;
+/// Racks that the selector of an entry excludes. With more, nobody would type it.
+const EXCLUDED_MAX: usize = 10;
 /// Characters of an error that are compared.
 const GIST_CHARS_MAX: usize = 300;
 
@@ -42,6 +44,8 @@ struct Problem {
     select: Option<String>,
     /// What to do.
     help: &'static str,
+    /// What can be decided about these nodes.
+    decisions: &'static [&'static str],
 }
 
 /// Nodes with the same trouble.
@@ -77,6 +81,7 @@ impl Group {
             names: self.names,
             select,
             help,
+            decisions: &[],
         }
     }
 }
@@ -84,7 +89,7 @@ impl Group {
 /// An error without what differs from node to node: names, addresses, numbers. All power failures are alike.
 fn gist(trouble: Trouble, node: &NodeRecord) -> String {
     let error = node.last_error.as_deref().unwrap_or_default();
-    if trouble == Trouble::Fault(Fault::Power.as_str()) {
+    if trouble == Trouble::Fault(Fault::Power.as_str()) || matches!(trouble, Trouble::Held(..)) {
         return String::new();
     }
     let words = error.split_whitespace().map(|word| {
@@ -98,39 +103,61 @@ fn gist(trouble: Trouble, node: &NodeRecord) -> String {
     words.join(" ").chars().take(GIST_CHARS_MAX).collect()
 }
 
-/// The network of a node's BMC: the first three numbers of an IPv4 address.
-fn network(node: &NodeRecord) -> Option<String> {
-    match bmc_target(node).ok()?.ip()? {
-        IpAddr::V4(address) => {
-            let [a, b, c, _] = address.octets();
-            Some(format!("{a}.{b}.{c}.0/24"))
-        }
-        IpAddr::V6(_) => None,
-    }
+fn known_rack(node: &NodeRecord) -> Option<String> {
+    Some(String::from(node.rack())).filter(|name| name != rack::UNKNOWN)
 }
 
 const fn colon(gist: &str) -> &'static str {
     if gist.is_empty() { "" } else { ": " }
 }
 
-/// One entry for each cause: a network with several nodes is one, and what is left of an error is another.
+/// One entry for each cause: a rack with several nodes is one, and what is left of an error is another.
 fn by_cause(found: BTreeMap<(Trouble, String, Option<String>), Group>) -> Vec<Problem> {
-    let mut rest: BTreeMap<(Trouble, String), Group> = BTreeMap::new();
+    let entry = |group: Group, trouble: Trouble, place: &str, gist: &str, filter: &str| {
+        let what = format!("{}{place}{}{gist}", trouble.what(), colon(gist));
+        Problem {
+            decisions: trouble.decisions(),
+            ..group.problem(what, Some(trouble.select() + filter), trouble.help())
+        }
+    };
+    let mut causes: BTreeMap<(Trouble, String), (Vec<String>, Group)> = BTreeMap::new();
     let mut problems = Vec::new();
-    for ((trouble, gist, network), group) in found {
-        match network.filter(|_| group.count >= NETWORK_MIN) {
-            Some(network) => {
-                let what = format!("{} in {network}{}{gist}", trouble.what(), colon(&gist));
-                problems.push(group.problem(what, Some(trouble.select()), trouble.help()));
+    for ((trouble, gist, rack), group) in found {
+        let (racks, rest) = causes.entry((trouble, gist.clone())).or_default();
+        match rack.filter(|_| group.count >= RACK_MIN) {
+            Some(rack) => {
+                let (place, filter) = (format!(" in {rack}"), format!(" rack={rack}"));
+                problems.push(entry(group, trouble, &place, &gist, &filter));
+                racks.push(rack);
             }
-            None => rest.entry((trouble, gist)).or_default().join(group),
+            None => rest.join(group),
         }
     }
-    problems.extend(rest.into_iter().map(|((trouble, gist), group)| {
-        let what = format!("{}{}{gist}", trouble.what(), colon(&gist));
-        group.problem(what, Some(trouble.select()), trouble.help())
-    }));
+    for ((trouble, gist), (racks, rest)) in causes {
+        let filter = match racks.len() {
+            1..=EXCLUDED_MAX => format!(" rack!={}", racks.join(",")),
+            _ => String::new(),
+        };
+        if rest.count > 0 {
+            problems.push(entry(rest, trouble, "", &gist, &filter));
+        }
+    }
     problems
+}
+
+/// An operator's hold on all corrections, so that nobody forgets it.
+fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
+    let state = admin.ports.state.read();
+    let hold = state.corrections().hold_at(now)?;
+    let until = hold.until.and_then(time);
+    let until = until.map_or_else(String::new, |until| format!(" until {until}"));
+    Some(Problem {
+        what: format!("hold on all power corrections{until}: {}", hold.reason),
+        count: 1,
+        since: time(hold.since),
+        help: "Power sync switches no machine. `baton corrections resume` ends the hold.",
+        ..Problem::default()
+    })
 }
 
 /// The conductors that do not work, and the nodes that nobody manages.
@@ -231,6 +258,7 @@ async fn silent(admin: &Admin) -> Option<Problem> {
 pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
     let now = admin.ports.env.clock.wall();
     let mut problems = of_conductors(&admin);
+    problems.extend(hold(&admin, now));
     let mut found: BTreeMap<_, Group> = BTreeMap::new();
     let (mut unowned, mut overdue) = (Group::default(), Group::default());
     each_node(&admin.ports.state, |state, node| {
@@ -245,9 +273,9 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
         }
         for trouble in Trouble::of(node) {
             let key = match trouble {
-                // Neither the last error nor the network has broken the hardware.
+                // Neither the last error nor the rack has broken the hardware.
                 Trouble::Health(_) | Trouble::Log => (trouble, String::new(), None),
-                _ => (trouble, gist(trouble, node), network(node)),
+                _ => (trouble, gist(trouble, node), known_rack(node)),
             };
             found.entry(key).or_default().add(node, trouble.since(node));
         }
@@ -275,7 +303,8 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
         });
     }
     let mut nodes = by_cause(found);
-    nodes.sort_by_key(|problem| std::cmp::Reverse(problem.count));
+    // What waits for a decision comes first.
+    nodes.sort_by_key(|problem| (problem.decisions.is_empty(), Reverse(problem.count)));
     problems.extend(nodes);
     problems.truncate(PROBLEMS_MAX);
     Reply::of(&problems)
@@ -306,7 +335,7 @@ mod tests {
                 format!("BMC 10.1.{network}.{number}:623 did not respond within 4995 ms").into(),
             );
             let trouble = Trouble::of(&node).next().expect("it has a fault");
-            let key = (trouble, gist(trouble, &node), super::network(&node));
+            let key = (trouble, gist(trouble, &node), known_rack(&node));
             let group: &mut Group = found.entry(key).or_default();
             group.add(&node, Some(WallMs(number.into())));
         }
@@ -325,6 +354,9 @@ mod tests {
                 (2, "clean failed: BMC … did not respond within … ms")
             ]
         );
+        let selectors: Vec<_> = problems.iter().flat_map(|one| &one.select).collect();
+        let wanted = ["=", "!="].map(|is| format!("state=clean-failed rack{is}10.1.3.0/24"));
+        assert_eq!(selectors, [&wanted[0], &wanted[1]]);
         assert_eq!(
             problems[0].since.as_deref(),
             Some("1970-01-01T00:00:00+00:00")

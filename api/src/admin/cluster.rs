@@ -2,7 +2,7 @@
 
 use super::Admin;
 use super::fleet::each_node;
-use super::trouble::bad_health;
+use super::trouble::{bad_health, held_for};
 use crate::http::reply::Reply;
 use axum::extract::State;
 use baton_model::ids::ConductorId;
@@ -91,6 +91,8 @@ pub(super) struct Counts {
     pub(super) provision: BTreeMap<&'static str, u64>,
     pub(super) faults: BTreeMap<&'static str, u64>,
     pub(super) unhealthy: BTreeMap<&'static str, u64>,
+    pub(super) held: BTreeMap<&'static str, u64>,
+    pub(super) queued: u64,
     pub(super) maintenance: u64,
     locked: u64,
     busy_power: u64,
@@ -114,6 +116,10 @@ impl Counts {
             if let Some(health) = bad_health(node) {
                 *counts.unhealthy.entry(health.as_str()).or_default() += 1;
             }
+            if let Some(held) = node.awaiting_decision() {
+                *counts.held.entry(held_for(held).as_str()).or_default() += 1;
+            }
+            counts.queued += u64::from(node.queued.is_some());
             counts.maintenance += u64::from(node.maintenance);
             counts.locked += u64::from(node.is_locked());
             counts.busy_power += u64::from(node.target_power_state.is_some());

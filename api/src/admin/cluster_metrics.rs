@@ -1,6 +1,9 @@
 //! The cluster and its nodes in numbers, counted when Prometheus asks. All conductors tell the same, as far as they are up to date.
 
+use super::ApiPorts;
 use super::cluster::{Counts, status};
+use baton_model::env::Clock;
+use baton_model::node::held::HoldReason;
 use baton_model::port::cluster::ClusterStatus;
 use baton_model::state::StateView;
 use prometheus_client::collector::Collector;
@@ -13,13 +16,18 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Makes the cluster visible in a registry.
-pub(super) fn register(registry: &mut Registry, cluster: Arc<dyn ClusterStatus>, state: StateView) {
-    registry.register_collector(Box::new(Fleet { cluster, state }));
+pub(super) fn register(registry: &mut Registry, ports: &ApiPorts) {
+    registry.register_collector(Box::new(Fleet {
+        cluster: Arc::clone(&ports.cluster),
+        state: ports.state.clone(),
+        clock: Arc::clone(&ports.env.clock),
+    }));
 }
 
 struct Fleet {
     cluster: Arc<dyn ClusterStatus>,
     state: StateView,
+    clock: Arc<dyn Clock>,
 }
 
 impl fmt::Debug for Fleet {
@@ -37,6 +45,10 @@ impl Collector for Fleet {
         }
         let mut unhealthy = BTreeMap::from([("Warning", 0), ("Critical", 0)]);
         unhealthy.extend(counts.unhealthy);
+        let mut held = BTreeMap::from(HoldReason::ALL.map(|reason| (reason.as_str(), 0)));
+        held.extend(counts.held);
+        let now = self.clock.wall();
+        let has_hold = self.state.read().corrections().hold_at(now).is_some();
         let report = self.cluster.report();
         let unowned = counts.owned.get(&None).copied().unwrap_or(0);
         for (name, help, number) in [
@@ -59,6 +71,16 @@ impl Collector for Fleet {
                 "baton_nodes_without_conductor",
                 "Nodes that no live conductor manages",
                 unowned,
+            ),
+            (
+                "baton_power_corrections_held",
+                "Whether an operator holds all power corrections of the cluster",
+                u64::from(has_hold),
+            ),
+            (
+                "baton_nodes_queued",
+                "Nodes whose power change waits for its turn",
+                counts.queued,
             ),
         ] {
             let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -88,6 +110,12 @@ impl Collector for Fleet {
                 "Nodes outside maintenance whose hardware health is not OK",
                 "health",
                 &unhealthy,
+            ),
+            (
+                "baton_nodes_held",
+                "Nodes whose power state waits for an operator's decision, by reason",
+                "reason",
+                &held,
             ),
         ] {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;

@@ -5,6 +5,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use baton_model::port::cluster::{ChangeError, ProposeError};
 use baton_model::port::node::NodeError;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 /// A refused or failed admin request.
@@ -20,6 +21,12 @@ impl AdminError {
             status,
             text: text.into(),
         }
+    }
+
+    /// Reads a JSON body, of which `example` shows the form.
+    pub(super) fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Self> {
+        serde_json::from_slice(body)
+            .map_err(|error| Self::new(StatusCode::BAD_REQUEST, format!("Send {example}: {error}")))
     }
 
     /// The parameter `select` is wrong.

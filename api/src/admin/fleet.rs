@@ -19,9 +19,9 @@ const SCAN_CHUNK: usize = 2048;
 
 /// Parameters.
 #[derive(Deserialize)]
-pub(super) struct Wish {
+pub(super) struct SelectQuery {
     #[serde(default)]
-    select: String,
+    pub(super) select: String,
 }
 
 /// Words that many nodes share, each told once.
@@ -53,11 +53,13 @@ struct Fleet {
     states: Vec<Box<str>>,
     conductors: Vec<Box<str>>,
     groups: Vec<Box<str>>,
+    racks: Vec<Box<str>>,
     /// The name, or the UUID of a node that has none.
     name: Vec<Box<str>>,
     state: Vec<u32>,
     conductor: Vec<u32>,
     group: Vec<u32>,
+    rack: Vec<u32>,
     /// 0: unknown, 1: off, 2: on.
     power: Vec<u8>,
     /// 0: nothing, 1: locked, 2: in maintenance, 3: needs attention.
@@ -108,23 +110,57 @@ pub(super) fn each_node(state: &StateView, mut visit: impl FnMut(&ClusterState, 
     }
 }
 
+/// Visits the nodes of a selector. Returns the number of all nodes, and a warning about the
+/// selector.
+fn each_selected(
+    admin: &Admin,
+    select: &str,
+    mut visit: impl FnMut(&ClusterState, &Arc<NodeRecord>),
+) -> Result<(usize, Option<String>), AdminError> {
+    let selector = Selector::parse(select).map_err(AdminError::of_select)?;
+    let now = admin.ports.env.clock.wall();
+    let (mut expected, mut total) = (selector.expected(), 0);
+    each_node(&admin.ports.state, |state, node| {
+        total += 1;
+        expected.see(state, node);
+        if selector.fits(state, node, now) {
+            visit(state, node);
+        }
+    });
+    if let Some(text) = expected.misread() {
+        return Err(AdminError::of_select(text));
+    }
+    if let Some(text) = expected.missing() {
+        let text = format!("select: {text}");
+        return Err(AdminError::new(StatusCode::NOT_FOUND, text));
+    }
+    Ok((total, selector.warning()))
+}
+
+/// The nodes that a change is for, by name, and a warning about the selector.
+pub(super) fn selected(
+    admin: &Admin,
+    select: &str,
+) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
+    if select.trim().is_empty() {
+        // As an empty variable of a script leaves it.
+        let text = "the selector is empty; `*` selects all nodes";
+        return Err(AdminError::of_select(text));
+    }
+    let mut nodes = Vec::new();
+    let (_, warning) = each_selected(admin, select, |_, node| nodes.push(Arc::clone(node)))?;
+    nodes.sort_by_cached_key(|node| name(node));
+    Ok((nodes, warning))
+}
+
 /// `GET /admin/v1/fleet?select=state=active`.
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
-    Query(wish): Query<Wish>,
+    Query(query): Query<SelectQuery>,
 ) -> Result<Reply, AdminError> {
-    let selector = Selector::parse(&wish.select).map_err(AdminError::of_select)?;
-    let now = admin.ports.env.clock.wall();
-    let mut expected = selector.expected();
     let mut fleet = Fleet::default();
-    let (mut states, mut conductors, mut groups) =
-        (Words::default(), Words::default(), Words::default());
-    each_node(&admin.ports.state, |state, node| {
-        fleet.total += 1;
-        expected.see(state, node);
-        if !selector.fits(state, node, now) {
-            return;
-        }
+    let [mut states, mut conductors, mut groups, mut racks] = <[Words; 4]>::default();
+    let (total, warning) = each_selected(&admin, &query.select, |state, node| {
         if node.maintenance {
             fleet.in_maintenance.push(fleet.name.len());
         }
@@ -140,26 +176,21 @@ pub(super) async fn list(
             .conductor
             .push(conductors.place(conductor.as_deref().unwrap_or_default()));
         fleet.group.push(groups.place(&node.conductor_group));
+        fleet.rack.push(racks.place(&node.rack()));
         fleet.power.push(match node.power_state {
             Some(PowerState::On) => 2,
             Some(PowerState::Off) => 1,
             _ => 0,
         });
         fleet.care.push(care(node));
-    });
-    if let Some(text) = expected.misread() {
-        let text = format!("select: {text}");
-        return Err(AdminError::new(StatusCode::BAD_REQUEST, text));
-    }
-    if let Some(text) = expected.missing() {
-        let text = format!("select: {text}");
-        return Err(AdminError::new(StatusCode::NOT_FOUND, text));
-    }
+    })?;
+    fleet.total = total;
     fleet.states = states.list();
-    fleet.warning = selector.warning();
+    fleet.warning = warning;
     fleet.conductors = conductors.list();
     fleet.owners.clone_from(&fleet.conductors);
     fleet.owner.clone_from(&fleet.conductor);
     fleet.groups = groups.list();
+    fleet.racks = racks.list();
     Ok(Reply::of(&fleet))
 }

@@ -8,7 +8,7 @@ use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use baton_model::command::{Command, Refusal, Reply as Applied};
-use baton_model::ids::{IntentId, WallMs};
+use baton_model::ids::{Epoch, IntentId, NodeId, WallMs};
 use baton_model::node::intent::{Intent, IntentKind};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Flow, Progress};
@@ -59,6 +59,13 @@ impl RunningStep {
             )
         })
     }
+}
+
+/// Whether the BMC may run a firmware or RAID job, or the deploy agent a step for firmware.
+pub(super) fn may_write_firmware(node: &NodeRecord) -> bool {
+    let is_in_band = |name: &str| name.starts_with("deploy.") && name.contains("firmware");
+    node.unfinished.job
+        || RunningStep::of(node).is_some_and(|step| step.writes || is_in_band(&step.name))
 }
 
 /// A lock as operators see it.
@@ -158,23 +165,42 @@ pub(super) async fn break_lock(
         let text = format!("Node {} is not locked.", node.id);
         return Err(AdminError::new(StatusCode::CONFLICT, text));
     };
+    let is_meant = |now: &NodeRecord| now.intent.as_ref().is_some_and(|held| held.id == intent);
+    let broken = break_current(&admin, node.id, &request.reason, is_meant).await?;
+    let (epoch, warning) = broken.ok_or_else(|| {
+        let text = format!(
+            "Node {} is not locked by intent {intent} any more.",
+            node.id
+        );
+        AdminError::new(StatusCode::CONFLICT, text)
+    })?;
+    Ok(Reply::of(
+        &json!({"node": node.id, "epoch": epoch, "warning": warning}),
+    ))
+}
+
+/// Breaks the lock of a node if `is_meant` holds for its record. Returns the new epoch and a
+/// warning, or `None` if there was no such lock.
+pub(super) async fn break_current(
+    admin: &Admin,
+    node: NodeId,
+    reason: &str,
+    is_meant: impl Fn(&NodeRecord) -> bool,
+) -> Result<Option<(Epoch, Option<String>)>, AdminError> {
     // The outcome is decided for one revision of the record, and running work changes that.
     for _ in 0..ATTEMPTS_MAX {
         let decided = {
             let state = admin.ports.state.read();
-            state.node(node.id).and_then(|now| {
-                let command = early_end::break_lock(&state, now, &request.reason)?;
+            let now = state.node(node).filter(|now| is_meant(now));
+            now.and_then(|now| {
+                let command = early_end::break_lock(&state, now, reason)?;
                 let warning =
                     RunningStep::of(now).and_then(|step| step.break_warning(state.level()));
-                (command.intent == intent).then_some((command, warning))
+                Some((command, warning))
             })
         };
         let Some((command, warning)) = decided else {
-            let text = format!(
-                "Node {} is not locked by intent {intent} any more.",
-                node.id
-            );
-            return Err(AdminError::new(StatusCode::CONFLICT, text));
+            return Ok(None);
         };
         match admin
             .ports
@@ -182,18 +208,14 @@ pub(super) async fn break_lock(
             .propose(Command::LockBreak(command))
             .await?
         {
-            Applied::Done { epoch, .. } => {
-                return Ok(Reply::of(
-                    &json!({"node": node.id, "epoch": epoch, "warning": warning}),
-                ));
-            }
+            Applied::Done { epoch, .. } => return Ok(Some((epoch, warning))),
             Applied::Refused(Refusal::Moved { .. }) => {}
             Applied::Refused(other) => {
-                let error = ApiError::refused(node.id, other);
+                let error = ApiError::refused(node, other);
                 return Err(AdminError::new(error.status, error.text));
             }
         }
     }
-    let text = format!("Node {} was modified concurrently; try again.", node.id);
+    let text = format!("Node {node} was modified concurrently; try again.");
     Err(AdminError::new(StatusCode::CONFLICT, text))
 }

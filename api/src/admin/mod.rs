@@ -7,11 +7,13 @@ mod attention;
 mod auth;
 mod baselines;
 mod bmcs;
+mod bulk;
 mod cluster;
 mod cluster_metrics;
 mod compute;
 pub(crate) mod compute_metrics;
 mod conductors;
+mod corrections;
 mod error;
 mod fleet;
 pub(crate) mod host_metrics;
@@ -22,6 +24,7 @@ mod openapi;
 mod page;
 mod pins;
 pub(crate) mod power_metrics;
+mod racks;
 mod rebalance;
 mod routes;
 mod select;
@@ -33,6 +36,8 @@ mod trouble;
 mod watch;
 
 pub use auth::AdminToken;
+pub(crate) use bulk::Forwarder;
+pub use select::parse_duration;
 
 use self::fleet::each_node;
 use self::select::Selector;
@@ -110,6 +115,7 @@ struct Admin {
     registry: Arc<Mutex<Registry>>,
     power: staleness::Cache,
     watchers: Arc<Semaphore>,
+    bulk_actions: Arc<Semaphore>,
     tries: Semaphore,
     gate: Arc<auth::Gate>,
 }
@@ -133,8 +139,10 @@ impl Admin {
 
     /// The only node that this word selects. Patterns mean several, even if there is only one now.
     fn meant(&self, word: &str) -> Option<Arc<NodeRecord>> {
-        let is_one = !word.contains(['*', '=', '<', '>']) && !word.contains(char::is_whitespace);
-        let selector = Selector::parse(word).ok().filter(|_| is_one)?;
+        let is_one =
+            !word.contains(['*', '=', '<', '>', ',']) && !word.contains(char::is_whitespace);
+        let selector = Selector::parse(word).ok();
+        let selector = selector.filter(|selector| is_one && !selector.has_groups())?;
         let now = self.ports.env.clock.wall();
         let mut found = Vec::new();
         each_node(&self.ports.state, |state, node| {
@@ -144,6 +152,15 @@ impl Admin {
         });
         let only = found.pop();
         only.filter(|_| found.is_empty())
+    }
+
+    /// Refuses what conductors of the former version would not understand.
+    fn needs_level_3(&self, what: &str) -> Result<(), AdminError> {
+        if self.ports.state.read().level() >= baton_model::corrections::LEVEL {
+            return Ok(());
+        }
+        let text = format!("{what} needs feature level 3: upgrade all conductors first.");
+        Err(AdminError::new(StatusCode::CONFLICT, text))
     }
 
     fn request_id(&self) -> RequestId {
@@ -166,14 +183,14 @@ impl AdminApi {
         let gate = Arc::new(auth::Gate::new(token));
         cluster_metrics::register(
             &mut registry.lock().unwrap_or_else(PoisonError::into_inner),
-            ports.cluster.clone(),
-            ports.state.clone(),
+            &ports,
         );
         let admin = Arc::new(Admin {
             ports,
             registry,
             power: staleness::Cache::default(),
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
+            bulk_actions: Arc::new(Semaphore::new(bulk::RUNNING_MAX)),
             tries: Semaphore::new(bmcs::TRIES_MAX),
             gate: Arc::clone(&gate),
         });

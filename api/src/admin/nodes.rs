@@ -81,6 +81,9 @@ pub(super) async fn show(
                 "cause": source.cause.as_str(), "conductor": state.host_of(source.conductor), "at": time(source.at),
             })
         }),
+        "rack": node.rack(),
+        "held": node.held.as_deref().map(super::corrections::held),
+        "queued": node.queued.as_ref().map(|queued| queued.request.as_str()),
         "maintenance": node.maintenance,
         "fault": node.fault,
         "health": node.health().map(Health::as_str),

@@ -12,14 +12,16 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 13] = files! {
+static FILES: [(&str, &str, &str); 15] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "app.js": "text/javascript; charset=utf-8",
     "attention.js": "text/javascript; charset=utf-8",
     "baselines.js": "text/javascript; charset=utf-8",
+    "bulk.js": "text/javascript; charset=utf-8",
     "cluster.js": "text/javascript; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
+    "corrections.js": "text/javascript; charset=utf-8",
     "draw.js": "text/javascript; charset=utf-8",
     "firmware.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",

@@ -7,8 +7,8 @@
 
 use super::openapi::{document, operation};
 use super::{
-    Admin, attention, baselines, bmcs, cluster, compute, conductors, fleet, locks, members, nodes,
-    pins, rebalance, sensors, staleness, watch,
+    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, fleet,
+    locks, members, nodes, pins, racks, rebalance, sensors, staleness, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
@@ -73,7 +73,7 @@ impl Routes {
 
 /// All paths, and the document that describes them.
 pub(super) fn router() -> Router<Arc<Admin>> {
-    let routes = of_conductors(of_nodes(Routes::default()));
+    let routes = of_conductors(of_corrections(of_nodes(Routes::default())));
     let document = document(routes.paths);
     let described = get(async move || Reply::of(&document));
     routes.router.route("/admin/v1/openapi.json", described)
@@ -108,7 +108,7 @@ fn of_nodes(routes: Routes) -> Routes {
         "pin": "text?", "epoch": "int", "revision": "int", "acted": {"?": "", "host": "text", "incarnation": "int"},
         "login_refused": {"?": "", "bmc": "text", "username": "text", "reason": "text"},
         "unfenced_session": "text?", "lock": held, "compute": compute, "live": live,
-        "live_unknown_because": "text?",
+        "live_unknown_because": "text?", "rack": "text", "held": held_node(), "queued": "text?",
     });
     let ages = json!({"p50": "int?", "p90": "int?", "p99": "int?", "max": "int?"});
     let pin = json!({
@@ -120,16 +120,26 @@ fn of_nodes(routes: Routes) -> Routes {
     let which = json!({"instances": "any"});
     routes
         .get("/admin/v1/attention", "Problems that need attention, grouped by cause, each with a remedy.",
-            json!([{"what": "text", "count": "int", "since": "text?", "names": ["text"], "select": "text?", "help": "text"}]),
+            json!([{"what": "text", "count": "int", "since": "text?", "names": ["text"], "select": "text?", "help": "text",
+                "decisions": ["text"]}]),
             attention::list)
         .get("/admin/v1/fleet?select", "Nodes with state, power and conductor, in columns. Numbers are indexes into the lists of names.",
             json!({
                 "total": "int", "states": ["text"], "conductors": ["text"], "groups": ["text"], "name": ["text"], "state": ["int"],
                 "conductor": ["int"], "group": ["int"], "power": ["int"], "care": ["int"], "in_maintenance": ["int"],
-                "protected": ["int"], "warning?": "text",
+                "protected": ["int"], "racks": ["text"], "rack": ["int"], "warning?": "text",
                 "(owners)": ["text"], "(owner)": ["int"],
             }),
             fleet::list)
+        .get("/admin/v1/bulk/{action}?select", "The nodes that a bulk action would take. Changes nothing.",
+            json!({
+                "names": ["text"], "active": "int", "protected": "int", "in_maintenance": "int", "locked": "int", "skipped": "int",
+                "digest": "text", "warning": "text?",
+            }),
+            bulk::preview)
+        .post("/admin/v1/bulk/{action}", "Runs a bulk action, and reports each node in a line of JSON.",
+            json!({"select": "text", "digest?": "text?", "reason?": "text?", "at_once?": "int", "failures?": "int"}),
+            json!("application/x-ndjson"), bulk::run)
         .get("/admin/v1/baselines?runbook&select", "Where BIOS settings and firmware versions differ from their baselines.",
             json!({
                 "total": "int",
@@ -226,6 +236,34 @@ fn of_nodes(routes: Routes) -> Routes {
             json!({"total": "int", "events": [event]}), compute::dead)
         .post("/admin/v1/compute/dead/resend", "Retries failed events", which.clone(), dead.clone(), compute::resend)
         .post("/admin/v1/compute/dead/drop", "Deletes failed events", which, dead, compute::forget)
+}
+
+fn held_node() -> Value {
+    json!({"?": "", "expected": "text", "reason": "text", "explanation": "text", "since": "text?", "fault": "text?"})
+}
+
+fn of_corrections(routes: Routes) -> Routes {
+    let hold = json!({"?": "", "reason": "text", "since": "text?", "until": "text?"});
+    let which = json!({"select?": "text?", "dry_run?": "flag"});
+    let decided = json!({"names": ["text"], "skipped": [{"name": "text", "why": "text"}], "ends_hold": "flag", "hold": hold});
+    routes
+        .get("/admin/v1/corrections", "Whether power sync corrects machines, and the first 1000 nodes that wait for a decision.",
+            json!({
+                "hold": hold, "braked": "flag", "queued": "int", "unreachable": "int", "total": "int",
+                "nodes": [{"name": "text", "rack": "text", "power_state": "text?", "held": held_node()}],
+            }),
+            corrections::report)
+        .post("/admin/v1/corrections/hold", "Stops all power corrections",
+            json!({"reason": "text", "duration_s?": "int?"}), json!({"hold": hold}), corrections::hold)
+        .post("/admin/v1/corrections/resume", "Switches the waiting machines to their expected power state.",
+            which.clone(), decided.clone(), corrections::resume)
+        .post("/admin/v1/corrections/accept", "Keeps the power state that the waiting machines have.",
+            which, decided, corrections::accept)
+        .get("/admin/v1/racks", "All racks, with the number of their machines.",
+            json!({"racks": [{"name": "text", "nodes": "int", "on": "int", "off": "int", "queued": "int", "attention": "int"}]}),
+            racks::list)
+        .post("/admin/v1/racks/assign", "Sets the rack of the selected nodes",
+            json!({"select": "text", "rack": "text?"}), json!({"rack": "text?", "nodes": "int"}), racks::assign)
 }
 
 fn of_conductors(routes: Routes) -> Routes {

@@ -1,12 +1,15 @@
 //! Which nodes an operator means, in the words of a shell: `state=deploy-failed group=r12 age>10m sim-*`. A node has to fit one of
 //! the names and each of the other words. A MAC address, the address of a BMC, and the first eight characters of a UUID are names too.
-//! The page, its address and the command line use the same words.
+//! So are host ranges and address blocks. The page, its address and the command line use the same words.
 
-use super::trouble::has_log_alarm;
+mod pattern;
+
+use self::pattern::{Block, HostRange, split_list};
+use super::trouble::{has_log_alarm, held_for, power_word};
 use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
-use baton_model::node::power::PowerState;
+use baton_model::node::held::HoldReason;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::object::Kind;
@@ -31,6 +34,9 @@ pub(super) struct Selector {
     names: Vec<String>,
     /// Those of the names that may be something else of a node.
     marks: Vec<Mark>,
+    /// Names with host ranges, and address blocks of BMCs. Like patterns, they may have gaps.
+    ranges: Vec<HostRange>,
+    blocks: Vec<Block>,
     /// Those that are patterns for UUIDs; known when the first node is looked at.
     of_uuids: OnceLock<Vec<String>>,
     tests: Vec<Test>,
@@ -77,6 +83,8 @@ struct Test {
     of: Of,
     /// Any of these patterns.
     wanted: Vec<String>,
+    /// Those of them that have host ranges.
+    ranges: Vec<HostRange>,
     is_negated: bool,
     /// Whether it was written with the former word for `conductor`.
     is_former: bool,
@@ -91,6 +99,8 @@ enum Of {
     Event,
     Maintenance,
     Locked,
+    Held,
+    Rack,
     Conductor,
     Group,
     Class,
@@ -111,8 +121,13 @@ impl Of {
     const fn is_free(self) -> bool {
         matches!(
             self,
-            Self::Conductor | Self::Group | Self::Class | Self::Driver
+            Self::Rack | Self::Conductor | Self::Group | Self::Class | Self::Driver
         )
+    }
+
+    /// Whether its values may have host ranges. The others can contain brackets themselves.
+    const fn has_ranges(self) -> bool {
+        matches!(self, Self::Rack | Self::Conductor | Self::Group)
     }
 
     /// What the node has.
@@ -120,11 +135,7 @@ impl Of {
         let yes = |is: bool| if is { "yes" } else { "no" };
         match self {
             Self::State => node.provision_state.as_str().replace(' ', "-"),
-            Self::Power => match node.power_state {
-                Some(PowerState::On) => "on".to_owned(),
-                Some(PowerState::Off) => "off".to_owned(),
-                _ => "unknown".to_owned(),
-            },
+            Self::Power => power_word(node.power_state).to_owned(),
             Self::Fault => node.fault.map_or_else(
                 || "none".to_owned(),
                 |fault| fault.as_str().replace(' ', "-"),
@@ -137,6 +148,11 @@ impl Of {
             Self::Event => "none".to_owned(),
             Self::Maintenance => yes(node.maintenance).to_owned(),
             Self::Locked => yes(node.is_locked()).to_owned(),
+            Self::Held => node
+                .awaiting_decision()
+                .map_or("none", |held| held_for(held).as_str())
+                .to_owned(),
+            Self::Rack => node.rack().into(),
             Self::Conductor => state.owner(node).map_or_else(
                 || "none".to_owned(),
                 |conductor| state.host_of(conductor).to_string(),
@@ -162,7 +178,12 @@ impl Of {
             Self::Health => vec!["ok", "warning", "critical", "unknown"],
             Self::Event => vec!["critical", "none"],
             Self::Maintenance | Self::Locked => vec!["yes", "no"],
-            Self::Conductor
+            Self::Held => {
+                let all = HoldReason::ALL.iter().map(|one| one.as_str());
+                all.chain(["none"]).collect()
+            }
+            Self::Rack
+            | Self::Conductor
             | Self::Group
             | Self::Class
             | Self::Driver
@@ -173,7 +194,7 @@ impl Of {
     }
 }
 
-const KEYS: [(&str, Of); 12] = [
+const KEYS: [(&str, Of); 14] = [
     ("state", Of::State),
     ("power", Of::Power),
     ("fault", Of::Fault),
@@ -181,6 +202,8 @@ const KEYS: [(&str, Of); 12] = [
     ("event", Of::Event),
     ("maintenance", Of::Maintenance),
     ("locked", Of::Locked),
+    ("held", Of::Held),
+    ("rack", Of::Rack),
     ("conductor", Of::Conductor),
     ("group", Of::Group),
     ("class", Of::Class),
@@ -204,11 +227,44 @@ impl Selector {
                 selector.tests.push(Test::parse(word)?);
             } else {
                 let word = word.to_lowercase();
-                selector.marks.extend(Mark::parse(&word));
-                selector.names.push(word);
+                // Lists are printed with a comma after each name.
+                for name in split_list(word.strip_suffix(',').unwrap_or(&word)) {
+                    selector.add_name(name)?;
+                }
             }
         }
+        if selector.names.len() + selector.ranges.len() + selector.blocks.len() > WORDS_MAX {
+            return Err(format!("the selector has more than {WORDS_MAX} terms"));
+        }
         Ok(selector)
+    }
+
+    fn add_name(&mut self, name: &str) -> Result<(), String> {
+        let mark = Mark::parse(name);
+        if name.is_empty() {
+            return Err("a list of names has an empty one".to_owned());
+        } else if let Some(block) = Block::parse(name) {
+            self.blocks.push(block);
+        } else if mark.is_none()
+            && let Some(range) = HostRange::parse(name)?
+        {
+            self.ranges.push(range);
+        } else {
+            self.marks.extend(mark);
+            self.names.push(name.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Whether it has host ranges or address blocks.
+    pub(super) const fn has_groups(&self) -> bool {
+        !self.ranges.is_empty() || !self.blocks.is_empty()
+    }
+
+    fn has_block_of(&self, node: &NodeRecord) -> bool {
+        let address = || bmc_target(node).ok()?.ip();
+        let is_in_block = |address| self.blocks.iter().any(|block| block.contains(address));
+        !self.blocks.is_empty() && address().is_some_and(is_in_block)
     }
 
     /// What some node has to have, or somebody has mistyped it: names, and values that can be any.
@@ -271,9 +327,11 @@ impl Selector {
             is_one(&self.names, &name)
                 || is_one(self.of_uuids(state), &node.id.to_string())
                 || self.marks.iter().any(|mark| mark.is_of(state, node))
+                || self.ranges.iter().any(|range| range.matches(&name))
+                || self.has_block_of(node)
         };
-        (self.names.is_empty() || is_named())
-            && self.tests.iter().all(|test| test.fits(state, node, now))
+        let has_no_names = self.names.is_empty() && !self.has_groups();
+        (has_no_names || is_named()) && self.tests.iter().all(|test| test.fits(state, node, now))
     }
 }
 
@@ -283,11 +341,11 @@ impl Test {
             .iter()
             .find_map(|start| Some((*start == "age>", word.strip_prefix(start)?)))
         {
-            let span = span_of(span)
-                .ok_or_else(|| format!("'{span}' is not a duration; use 30s, 10m, 2h or 3d"))?;
+            let span = parse_duration(span)?;
             return Ok(Self {
                 of: Of::Age(span),
                 wanted: Vec::new(),
+                ranges: Vec::new(),
                 is_negated: !is_older,
                 is_former: false,
             });
@@ -306,7 +364,17 @@ impl Test {
                 names.join(", ")
             )
         })?;
-        let wanted: Vec<String> = value.split(',').map(str::to_lowercase).collect();
+        let value = value.to_lowercase();
+        let (mut wanted, mut ranges) = (Vec::new(), Vec::new());
+        // The former word is checked against projects, for which there are no ranges.
+        if of.has_ranges() && !is_former {
+            for one in split_list(&value) {
+                ranges.extend(HostRange::parse(one)?);
+                wanted.push(one.to_owned());
+            }
+        } else {
+            wanted.extend(value.split(',').map(str::to_owned));
+        }
         let values = of.values();
         let wrong = wanted.iter().find(|wanted| {
             !values.is_empty() && !values.iter().any(|value| is_like(wanted, value))
@@ -322,6 +390,7 @@ impl Test {
         Ok(Self {
             of,
             wanted,
+            ranges,
             is_negated,
             is_former,
         })
@@ -339,6 +408,7 @@ impl Test {
     fn matches(&self, has: &str) -> bool {
         let has = has.to_lowercase();
         self.wanted.iter().any(|wanted| is_like(wanted, &has))
+            || self.ranges.iter().any(|range| range.matches(&has))
     }
 }
 
@@ -367,8 +437,11 @@ impl Expected {
             }
             self.names.contains(name)
         });
-        self.values
-            .retain(|(of, wanted)| !is_like(wanted, &of.value(state, node).to_lowercase()));
+        self.values.retain(|(of, wanted)| {
+            let has = of.value(state, node).to_lowercase();
+            let range = HostRange::parse(wanted).ok().flatten();
+            !is_like(wanted, &has) && !range.is_some_and(|range| range.matches(&has))
+        });
         if let Some(project) = node.owner.as_deref().filter(|_| !self.former.is_empty()) {
             let project = project.to_lowercase();
             // Where some nodes have projects, `none` may mean those that have none.
@@ -386,7 +459,7 @@ impl Expected {
     pub(super) fn missing(self) -> Option<String> {
         let name = self.names.into_iter().min();
         let name = name.map(|name| {
-            format!("there is no node '{name}'; `{name}*` matches names with this prefix, `*{name}*` names that contain it")
+            format!("there is no node '{name}'; `{name}*` matches names with this prefix, `*{name}*` names that contain it, `rack={name}` a rack")
         });
         let value = self.values.into_iter().next();
         name.or_else(|| value.map(|(of, value)| format!("no node has the {} '{value}'", of.key())))
@@ -413,6 +486,13 @@ fn is_like(pattern: &str, text: &str) -> bool {
 }
 
 /// `10m` as a duration.
+///
+/// # Errors
+/// The text is none.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    span_of(text).ok_or_else(|| format!("'{text}' is not a duration; use 30s, 10m, 2h or 3d"))
+}
+
 fn span_of(text: &str) -> Option<Duration> {
     let unit = text.chars().next_back()?;
     let seconds = match unit {
@@ -434,6 +514,7 @@ mod tests {
     use super::*;
     use baton_model::ids::NodeId;
     use baton_model::json::Json;
+    use baton_model::node::power::PowerState;
     use uuid::Uuid;
 
     #[test]
@@ -459,6 +540,12 @@ mod tests {
             "00000000-0000-0000-0000-000000000007",
             "00000000",
             "10.3.4.17",
+            "10.3.4.0/24",
+            "rack=10.3.4.0/24 held=none",
+            "rack[1-2]-[01-40]",
+            "other,rack1-[05,07]",
+            "other, rack1-07",
+            "group=r[1,3],x",
             "state=deploy-failed",
             "state=active,*failed power=on",
             "power!=off group=r1 driver=ipmi",
@@ -472,6 +559,9 @@ mod tests {
             "rack1",
             "0000000",
             "10.3.4.1",
+            "10.3.5.0/24",
+            "rack1-[08-40]",
+            "group!=r[1-3]",
             "rack2-*",
             "state=active",
             "rack1-* power=off",
@@ -482,6 +572,8 @@ mod tests {
         }
         for text in [
             "colour=red",
+            "rack[1-",
+            ",",
             "owner!=none",
             "state=activ",
             "power!=of",

@@ -2,6 +2,8 @@
 
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
+use baton_model::node::held::{Held, HoldReason};
+use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord, Onsets};
 
@@ -16,9 +18,20 @@ pub(super) fn has_log_alarm(node: &NodeRecord) -> bool {
     node.log_alarm.as_ref().is_some_and(|alarm| alarm.is_open) && !node.maintenance
 }
 
+/// Why a machine waits now. A hardware fault comes first, whatever has begun the hold.
+pub(super) const fn held_for(held: &Held) -> HoldReason {
+    match held.reason {
+        HoldReason::Restore => HoldReason::Restore,
+        _ if held.fault.is_some() => HoldReason::Fault,
+        reason => reason,
+    }
+}
+
 /// What is wrong with a node that nobody works on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Trouble {
+    /// Why it waits for a decision, and the power state that it has.
+    Held(HoldReason, Option<PowerState>),
     Login,
     Fault(&'static str),
     Failed(&'static str),
@@ -28,10 +41,12 @@ pub(super) enum Trouble {
 }
 
 impl Trouble {
-    /// The troubles of a node: one in managing it, and those of its hardware.
+    /// The troubles of a node: a hold, one in managing it, and those of its hardware.
     pub(super) fn of(node: &NodeRecord) -> impl Iterator<Item = Self> + use<> {
-        Self::in_managing(node)
+        node.awaiting_decision()
+            .map(|held| Self::Held(held_for(held), node.power_state))
             .into_iter()
+            .chain(Self::in_managing(node))
             .chain(bad_health(node).map(Self::Health))
             .chain(has_log_alarm(node).then_some(Self::Log))
     }
@@ -54,6 +69,9 @@ impl Trouble {
     /// When it began.
     pub(super) fn since(self, node: &NodeRecord) -> Option<WallMs> {
         match self {
+            // The hold of a restore has the time of the backup.
+            Self::Held(HoldReason::Restore, _) => None,
+            Self::Held(..) => node.held.as_ref().map(|held| held.since),
             Self::Login => Onsets::of(node).login,
             Self::Fault(_) => Onsets::of(node).fault,
             Self::Health(_) => Onsets::of(node).health,
@@ -64,6 +82,18 @@ impl Trouble {
 
     pub(super) fn what(self) -> String {
         match self {
+            Self::Held(reason, power) => {
+                let power = power_word(power);
+                match reason {
+                    HoldReason::Brake => format!("unexpectedly {power}, left {power} by the brake"),
+                    HoldReason::Hold => format!("switched {power} while corrections were held"),
+                    HoldReason::Fault => format!("left {power} because of a hardware fault"),
+                    HoldReason::Outage => format!("{power} after a power outage"),
+                    HoldReason::Restore => {
+                        format!("free in the backup and may be in use now, with power {power}")
+                    }
+                }
+            }
             Self::Login => "login refused by the BMC".to_owned(),
             Self::Fault(fault) => fault.to_owned(),
             Self::Failed(state) => state.to_owned(),
@@ -75,6 +105,9 @@ impl Trouble {
 
     pub(super) fn select(self) -> String {
         match self {
+            Self::Held(reason, power) => {
+                format!("held={} power={}", reason.as_str(), power_word(power))
+            }
             Self::Login => "error=*refused*".to_owned(),
             Self::Fault(fault) => format!("fault={}", fault.replace(' ', "-")),
             Self::Failed(state) => format!("state={}", state.replace(' ', "-")),
@@ -86,8 +119,32 @@ impl Trouble {
         }
     }
 
+    /// What can be decided about such nodes, as paths below `/admin/v1/corrections`.
+    pub(super) const fn decisions(self) -> &'static [&'static str] {
+        match self {
+            Self::Held(HoldReason::Restore, _) => &["accept"],
+            Self::Held(..) => &["resume", "accept"],
+            _ => &[],
+        }
+    }
+
     pub(super) fn help(self) -> &'static str {
         match self {
+            Self::Held(HoldReason::Brake, _) => {
+                "Many machines changed at once, so power sync corrects none. Find the cause. `baton corrections resume` switches them back; `baton corrections accept` keeps their state."
+            }
+            Self::Held(HoldReason::Hold, _) => {
+                "After the work, `baton corrections resume` switches them back; `baton corrections accept` keeps their state."
+            }
+            Self::Held(HoldReason::Fault, _) => {
+                "`baton corrections` shows the fault. After the repair, `baton corrections resume` starts the machine; `baton corrections accept` leaves it off."
+            }
+            Self::Held(HoldReason::Outage, _) => {
+                "They ran before their BMCs stopped responding. When power and cooling are stable, `baton corrections resume` starts them; `baton corrections accept` leaves them off."
+            }
+            Self::Held(HoldReason::Restore, _) => {
+                "They cannot be allocated, cleaned or deployed. Adopt those that are in use; `baton corrections accept NAME` frees the others."
+            }
             Self::Login => {
                 "Correct the user or the password in driver_info. If the BMC was corrected instead, run `baremetal node maintenance set`, then `unset`."
             }
@@ -111,5 +168,14 @@ impl Trouble {
                 "`baton node NAME` shows what happened. Correct the cause, and retry the operation."
             }
         }
+    }
+}
+
+/// A power state as selectors write it.
+pub(super) const fn power_word(state: Option<PowerState>) -> &'static str {
+    match state {
+        Some(PowerState::On) => "on",
+        Some(PowerState::Off) => "off",
+        Some(PowerState::Error) | None => "unknown",
     }
 }

@@ -61,6 +61,10 @@ pub struct Deps {
     pub policy: Policy,
 }
 
+/// Among the extensions of a request that is part of a bulk action, whose starts are paced.
+#[derive(Clone, Copy)]
+pub(crate) struct Paced;
+
 /// The cluster as handlers get it.
 pub(crate) type Handle = State<Arc<Cluster>>;
 

@@ -257,6 +257,8 @@ async fn json_for_programs_keeps_its_fields() {
         "status --json",
         "node one --json",
         "lock list --json",
+        "corrections --json",
+        "rack --json",
         "cluster status --json",
     ] {
         let words = ["baton"]

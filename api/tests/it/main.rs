@@ -5,6 +5,7 @@ mod agents;
 mod auth;
 mod bad_input;
 mod baselines;
+mod bulk;
 mod clients;
 mod compute;
 mod contract;

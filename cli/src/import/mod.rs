@@ -8,7 +8,7 @@ mod records;
 
 use super::doctor::fetch;
 use super::screen::confirm;
-use super::{ClientError, Operator, complaint, list};
+use super::{ClientError, Operator, error_text, list};
 use baton_api::client::Client;
 use baton_config::tls::authorities;
 use baton_model::secret::Secret;
@@ -183,7 +183,7 @@ impl Operator {
         let path = format!("/v1/{collection}/{ident}");
         let answered = self.client.send(Method::GET, &path, None).await;
         let (status, answer) = answered.map_err(ClientError::because(self.silent.clone()))?;
-        match (status, complaint(&answer)) {
+        match (status, error_text(&answer)) {
             (200, _) => Ok(true),
             (404, Some(_)) => Ok(false),
             (_, why) => Err(ClientError::new(why.unwrap_or_else(|| {

@@ -1,5 +1,6 @@
 // What needs attention, and the fleet in numbers.
 
+import { corrections, decisions } from './corrections.js';
 import { ask, count, drawer, el, heading, node, section, since, span } from './draw.js';
 
 const BUSY = new Set(['verifying', 'cleaning', 'deploying', 'deleting', 'inspecting', 'adopting', 'rescuing', 'unrescuing', 'servicing']);
@@ -36,30 +37,35 @@ const states = (summary) => {
 
 const problem = (one) => {
   const isWhole = one.names.length === one.count;
-  const select = one.select && `#/fleet?${new URLSearchParams({ select: isWhole ? one.names.join(' ') : one.select })}`;
+  // With spaces between them, the names would make a bulk action switch machines in maintenance.
+  const exact = isWhole ? `${one.names.join(',')}, ${one.select}` : one.select;
+  const select = one.select && `#/fleet?${new URLSearchParams({ select: exact })}`;
   const others = one.count - Math.min(one.names.length, NAMES);
   return el('li', {},
     el('h3', {}, el('b', { class: 'number' }, count(one.count)), one.what, one.since && el('small', {}, ` for ${since(one.since)}`)),
-    el('p', {}, one.help),
+    el('p', {}, one.help.split('`').map((part, at) => (at % 2 ? el('code', {}, part) : part))),
     el('p', { class: 'names' },
       one.names.slice(0, NAMES).map((name) => [one.select ? node(name) : el('span', { class: 'mono' }, name), ' ']),
       one.names.length > 0 && others > 0 && `and ${count(others)} more `,
-      select && el('a', { href: select }, isWhole ? 'Show in the fleet' : 'Show all with this state in the fleet')));
+      select && el('a', { href: select }, isWhole ? 'Show in the fleet' : 'Show all with this state in the fleet')),
+    one.decisions.length > 0 && el('div', { class: 'actions' }, decisions(one.decisions, exact)));
 };
 
 export const attention = ({ root }) => {
-  const parts = [el('div', {}), el('div', {}), el('div', {})];
+  const parts = [el('div', {}), el('div', {}), el('div', {}), el('div', {})];
+  const drawCorrections = drawer();
   const drawProblems = drawer();
   const drawStates = drawer();
   root.replaceChildren(heading('Attention'), ...parts);
   return {
     async refresh() {
-      const [problems, summary, stale] = await Promise.all(
-        ['attention', 'summary', 'staleness?worst=1'].map((what) => ask(`/admin/v1/${what}`)));
+      const [problems, summary, stale, report] = await Promise.all(
+        ['attention', 'summary', 'staleness?worst=1', 'corrections'].map((what) => ask(`/admin/v1/${what}`)));
       parts[0].replaceChildren(figures(summary, stale));
       drawProblems([Math.floor(Date.now() / 60000), problems], () => parts[1].replaceChildren(
         section('Needs attention', problems.length ? null : 'no problems', el('ul', { class: 'problems' }, problems.map(problem)))));
-      drawStates(summary.provision_state, () => parts[2].replaceChildren(states(summary)));
+      drawCorrections(report, () => parts[2].replaceChildren(corrections(report)));
+      drawStates(summary.provision_state, () => parts[3].replaceChildren(states(summary)));
     },
   };
 };

@@ -82,8 +82,12 @@ $('signout').addEventListener('click', () => {
   location.reload();
 });
 
-/** Asks a conductor; an error has the words that it gave. */
-export const ask = async (path, method = 'GET', body) => {
+const parse = (text) => {
+  try { return JSON.parse(text); } catch { return null; }
+};
+
+/** Sends a request to the conductor. An error response is thrown, with its text. */
+const send = async (path, method, body, signal) => {
   const token = sessionStorage.getItem(TOKEN);
   const reply = await fetch(path, {
     method,
@@ -93,12 +97,10 @@ export const ask = async (path, method = 'GET', body) => {
       ...(token ? { 'x-auth-token': token } : {}),
     },
     body: body === undefined ? undefined : JSON.stringify(body),
-    signal: AbortSignal.timeout(15000),
+    signal,
   });
-  const text = await reply.text();
-  let told = null;
-  try { told = text ? JSON.parse(text) : null; } catch { told = null; }
-  if (reply.ok) return told;
+  if (reply.ok) return reply;
+  const told = parse(await reply.text());
   if (reply.status === 401 && reply.headers.get('www-authenticate')?.startsWith('Keystone') && token === sessionStorage.getItem(TOKEN)) {
     $('signin').hidden = false;
     $('refused').hidden = !token;
@@ -108,6 +110,20 @@ export const ask = async (path, method = 'GET', body) => {
   const error = new Error(told?.error?.message ?? told?.error ?? fault?.faultstring ?? `${path}: HTTP ${reply.status}`);
   error.status = reply.status;
   throw error;
+};
+
+/** The JSON document of a response, or null. */
+export const ask = async (path, method = 'GET', body) => parse(await (await send(path, method, body, AbortSignal.timeout(15000))).text());
+
+/** Sends a POST whose response has a JSON document in each line, and passes them on as they arrive. */
+export const lines = async (path, body, onLine) => {
+  const reader = (await send(path, 'POST', body)).body.pipeThrough(new TextDecoderStream()).getReader();
+  let pending = '';
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const complete = (pending + part.value).split('\n');
+    pending = complete.pop();
+    for (const line of complete.filter(Boolean)) onLine(JSON.parse(line));
+  }
 };
 
 /** Asks the user. `reason` is true if he has to give one, which is the answer then. */

@@ -1,6 +1,7 @@
 // All machines at once, a cell for each, and what can be done to those that are selected.
 
-import { $, ask, confirm, count, el, heading, node, section, table, trouble } from './draw.js';
+import { ACTIONS, run } from './bulk.js';
+import { $, ask, count, el, heading, node, section, table } from './draw.js';
 
 const GAP = 14;
 const HEAD = 18;
@@ -12,55 +13,29 @@ const COLOURS = {
   power: { of: (all, at) => all.power[at], words: () => POWER, tones: ['--unknown', '--off', '--on'] },
   state: { of: (all, at) => all.state[at], words: (all) => all.states, tones: null },
 };
-const GROUPS = { conductor: ['conductor', 'conductors'], group: ['group', 'groups'], state: ['state', 'states'] };
+const GROUPS = { rack: ['rack', 'racks'], conductor: ['conductor', 'conductors'], group: ['group', 'groups'], state: ['state', 'states'] };
 /** What the table says of a machine. */
 const COLUMNS = [
   ['Node', (all, at) => all.name[at]],
   ['State', (all, at) => all.states[all.state[at]]],
   ['Power', (all, at) => POWER[all.power[at]]],
   ['Attention', (all, at) => CARE[all.care[at]]],
+  ['Rack', (all, at) => all.racks[all.rack[at]]],
   ['Conductor', (all, at) => all.conductors[all.conductor[at]] || 'none'],
-  ['Group', (all, at) => all.groups[all.group[at]] || 'none'],
+  ['Group', (all, at) => all.groups[all.group[at]] || '–'],
 ];
 const ROWS_MAX = 200;
 /** With more machines, the table is sorted anew only when all are read again. */
 const FOLLOWED_MAX = 2000;
 /** More groups than this make a picture that no browser draws. */
 const GROUPS_MAX = 300;
-/** Machines that are switched at the same time, and failures after which no further one is. */
-const AT_ONCE = 20;
-const FAILURES_MAX = 5;
 /** The whole fleet is asked for again after so long; changes come at once. */
 const READ_EVERY_MS = 15000;
 
-const ACTIONS = [
-  ['Power on', (name) => ask(`/v1/nodes/${name}/states/power`, 'PUT', { target: 'power on' })],
-  ['Power off', (name) => ask(`/v1/nodes/${name}/states/power`, 'PUT', { target: 'power off' })],
-  ['Reboot', (name) => ask(`/v1/nodes/${name}/states/power`, 'PUT', { target: 'rebooting' })],
-  ['Set maintenance', (name, reason) => ask(`/v1/nodes/${name}/maintenance`, 'PUT', { reason }), true],
-  ['End maintenance', (name) => ask(`/v1/nodes/${name}/maintenance`, 'DELETE')],
-  ['Read power state', (name) => ask(`/admin/v1/nodes/${name}/sync`, 'POST', {}), false, 'requested'],
-];
-
+/** The heading of a group is the filter that selects it. */
+const filter = (key, value) => `${key}=${value.replaceAll(' ', '-') || (key === 'conductor' ? 'none' : '')}`;
 const tone = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 const hue = (at) => `hsl(${(at * 137 + 40) % 360} 45% 55%)`;
-
-/** Does something to many machines, some at a time, and stops by itself when too many fail. */
-const each = async (names, act, tell, did = 'done') => {
-  const rest = [...names];
-  const failed = [];
-  let done = 0;
-  const worker = async () => {
-    while (rest.length && failed.length <= FAILURES_MAX) {
-      const name = rest.shift();
-      try { await act(encodeURIComponent(name)); done += 1; } catch (error) { failed.push(`${name}: ${error.message}`); }
-      tell(`${count(done)} of ${count(names.length)} ${did}${failed.length ? `, ${failed.length} failed` : ''}`);
-    }
-  };
-  await Promise.all(Array.from({ length: AT_ONCE }, worker));
-  if (failed.length > FAILURES_MAX) failed.push(`Stopped: ${count(rest.length)} machines were skipped.`);
-  return failed;
-};
 
 export const fleet = ({ root, query }) => {
   const select = query.get('select') ?? '';
@@ -75,7 +50,7 @@ export const fleet = ({ root, query }) => {
       Object.keys(options).map((option) => el('option', { selected: option === chosen }, option))));
   };
   const colour = COLOURS[query.get('colour')] ?? COLOURS.attention;
-  const [column, words] = GROUPS[query.get('by')] ?? GROUPS.conductor;
+  const [column, words] = GROUPS[query.get('by')] ?? GROUPS.rack;
   const canvas = el('canvas', { role: 'img', 'aria-label': 'A cell for each machine', onmousemove: point, onclick: go });
   const under = el('p', { class: 'under', role: 'status' });
   const legend = el('p', { class: 'legend' });
@@ -84,28 +59,22 @@ export const fleet = ({ root, query }) => {
   const listed = el('div', {});
   let all = null;
   let order = [];
-  let sorted = [];
   let cells = [];
   let size = 0;
   let read = -Infinity;
   let places = new Map();
   let [by, down] = [0, false];
 
-  const run = async ([title, act, needsReason, did]) => {
-    // Machines may have changed since the picture was drawn.
-    read = -Infinity;
-    try { await refresh(); } catch (error) { trouble(error.message); return; }
-    const chosen = sorted;
-    const text = [`${count(chosen.length)} machines: `, chosen.slice(0, 20).join(', '), chosen.length > 20 ? ` and ${count(chosen.length - 20)} more.` : '.',
-      ` ${AT_ONCE} at a time; it stops after more than ${FAILURES_MAX} failures.`];
-    const agreed = await confirm(`${title}?`, text, title, Boolean(needsReason));
-    if (!agreed) return;
-    const failed = await each(chosen, (name) => act(name, agreed), (state) => { progress.textContent = `${title}: ${state}`; }, did);
-    if (failed.length) trouble(failed.map((line) => [line, el('br')]));
-    read = -Infinity;
-  };
+  const button = (action) => el('button', {
+    type: 'button',
+    class: action.isEmergency && 'danger',
+    onclick: async () => {
+      await run(action, select, (text) => { progress.textContent = text; });
+      read = -Infinity;
+    },
+  }, action.title);
   const buttons = el('div', { class: 'actions' },
-    select ? ACTIONS.map((action) => el('button', { type: 'button', onclick: () => run(action) }, action[0])) : 'For bulk actions, enter a selector in the search field: names, addresses, or filters such as state=available.');
+    select ? ACTIONS.map(button) : 'For bulk actions, enter a selector in the search field, such as node[01-40], rack=r12 or state=available.');
   root.replaceChildren(
     heading('Fleet'),
     el('section', {}, el('h2', {}, 'Fleet', note), el('div', { class: 'controls' }, choice('by', GROUPS), choice('colour', COLOURS), legend),
@@ -123,7 +92,6 @@ export const fleet = ({ root, query }) => {
     }
     if (groups.size > GROUPS_MAX) groups.clear();
     order = groups.size === 0 ? [[null, [...byName]]] : [...groups].sort((a, b) => all[words][a[0]].localeCompare(all[words][b[0]]));
-    return byName;
   }
 
   function draw() {
@@ -151,7 +119,7 @@ export const fleet = ({ root, query }) => {
     let top = 0;
     order.forEach(([group, nodes], number) => {
       pen.fillStyle = ink;
-      pen.fillText(`${group === null ? 'too many groups' : all[words][group] || 'none'} · ${count(nodes.length)}`, 0, top + 12);
+      pen.fillText(`${group === null ? 'too many groups' : filter(column, all[words][group])} · ${count(nodes.length)}`, 0, top + 12);
       nodes.forEach((at, place) => {
         const x = (place % across) * size;
         const y = top + HEAD + Math.floor(place / across) * size;
@@ -243,7 +211,7 @@ export const fleet = ({ root, query }) => {
     read = performance.now();
     places = new Map(all.name.map((name, at) => [name, at]));
     note.textContent = select ? `${count(all.name.length)} of ${count(all.total)} nodes match ${select}${all.warning ? `; ${all.warning}` : ''}` : `${count(all.total)} nodes`;
-    sorted = Array.from(arrange(), (at) => all.name[at]);
+    arrange();
     list();
     draw();
   }

@@ -3,6 +3,7 @@
 use super::*;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
+use baton_model::node::power::PowerState;
 use baton_model::state::Stored;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -180,7 +181,9 @@ proptest! {
     #[test]
     fn every_word_counts_or_is_refused(word in "(age|power|state|group|owner|x)?[!=<>]{0,2}[^\\s]{1,6}") {
         if let Ok(selector) = Selector::parse(&word) {
-            prop_assert_eq!(selector.names.len() + selector.tests.len(), 1);
+            let names = selector.names.len() + selector.ranges.len() + selector.blocks.len();
+            let terms = names + selector.tests.len();
+            prop_assert!(terms == 1 || terms > 1 && word.contains(','));
         }
     }
 }

@@ -1,10 +1,12 @@
 //! `PUT /v1/nodes/{node}/states/power` and `PUT …/management/inject_nmi`: done by the node's owner.
 
 use super::states_location;
-use crate::cluster::{Cluster, Handle};
+use crate::cluster::{Cluster, Handle, Paced};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
+use axum::Extension;
+use baton_model::corrections;
 use baton_model::machine::{BmcCommand, PowerAction};
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerRequest, show};
@@ -20,7 +22,11 @@ const KNOWN_REQUESTS: &str =
     "Valid power states: power on, power off, rebooting, soft power off, soft rebooting.";
 
 /// Asks for a power state.
-pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
+pub(crate) async fn set(
+    cluster: Handle,
+    paced: Option<Extension<Paced>>,
+    call: Call,
+) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["target", "timeout"])?;
     let word = arguments.text("target")?;
     let node = cluster.node(&call).await?;
@@ -41,10 +47,17 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     } else {
         Caller::Operator
     };
-    let work = NodeRequest::Power {
-        request,
-        timeout_s,
-        caller,
+    let is_paced = paced.is_some()
+        && caller == Caller::Operator
+        && cluster.state().level() >= corrections::LEVEL;
+    let work = if is_paced {
+        NodeRequest::PacedPower((request, timeout_s))
+    } else {
+        NodeRequest::Power {
+            request,
+            timeout_s,
+            caller,
+        }
     };
     cluster.work(&call, &node, work).await?;
     Ok(Reply::accepted(Some(&states_location(&call))))

@@ -76,6 +76,12 @@ pub(super) fn for_any_version(config: &str) -> String {
     config.replace(r#""redfish-ssh", "redfish-graphical", "#, "")
 }
 
+/// The same with timers for which the user of a demo can wait.
+pub(super) fn for_demo(config: &str) -> String {
+    let timers = "power_state_sync_max_retries = 1\npower_failure_recovery_interval = 10\n";
+    config.replace("[conductor]\n", &format!("[conductor]\n{timers}"))
+}
+
 fn directory(data: &Path, number: u8) -> PathBuf {
     data.join(format!("conductor-{number}"))
 }

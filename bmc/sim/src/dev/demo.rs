@@ -1,33 +1,135 @@
-//! `baton dev --demo`: a fleet in which things happen: machines are deployed, BMCs are silent or refuse the login, and a conductor
-//! has died.
+//! `baton dev --demo`: a fleet in which things happen: machines are deployed, BMCs are silent or refuse the login, a conductor
+//! has died, and a rack loses its power and gets it back.
 
-use super::api::Api;
+use super::api::{Api, LOOK_EVERY};
 use super::images::DevImages;
 use super::{Failure, Ports};
 use hyper::Method;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::ops::Range;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
-/// Begins all of it; the cluster does the rest.
+/// The first has broken BMCs, the second loses its power, and the last one is deployed.
+const RACKS: u32 = 4;
+
+/// Time for the user to look at each stage of the outage, or to resume the machines.
+const PAUSE: Duration = Duration::from_secs(30);
+
+/// How long one stage may take: several failed reads, with the back-off of the circuit breaker.
+const STAGE_LIMIT: Duration = Duration::from_secs(900);
+
+/// The machines of a rack, which is counted from 1.
+const fn rack(number: u32, nodes: u32) -> Range<u32> {
+    nodes * (number - 1) / RACKS..nodes * number / RACKS
+}
+
+/// `3-7`, as the simulator selects machines.
+fn numbers(machines: &Range<u32>) -> String {
+    format!("{}-{}", machines.start, machines.end - 1)
+}
+
+async fn must(api: &Api, method: Method, path: &str, body: Value) -> Result<Value, Failure> {
+    match api.insist(method, path, body).await? {
+        (200..300, response) => Ok(response),
+        (status, response) => Err(format!("{path} responded with {status}: {response}").into()),
+    }
+}
+
+/// Begins the deployments and breaks some BMCs; the cluster does the rest.
 pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Result<(), Failure> {
-    let machines = Api::new(ports.control());
-    let silent = json!({"machines": "all", "fraction": 0.1, "faults": [{"kind": "silent"}]});
-    let rotated = json!({"machines": "1,2", "username": "admin", "password": "rotated"});
     let api = Api::new(ports.api(1));
     let image = images.url("disk.raw");
     let source = json!([{"op": "add", "path": "/instance_info/image_source", "value": image}]);
     // Those with Redfish boot from virtual media, which takes a moment less.
-    for number in nodes * 3 / 4..nodes {
+    for number in rack(RACKS, nodes) {
         let path = format!("/v1/nodes/sim-{number:05}");
         api.insist(Method::PATCH, &path, source.clone()).await?;
         let path = format!("{path}/states/provision");
         api.insist(Method::PUT, &path, json!({"target": "active"}))
             .await?;
     }
-    for (path, body) in [("/v1/faults", silent), ("/v1/credentials", rotated)] {
-        let (status, answer) = machines.ask(&Method::PUT, path, &body).await?;
-        if status >= 400 {
-            return Err(format!("the simulated BMCs answered {status}: {answer}").into());
+    let broken = rack(1, nodes);
+    if broken.len() < 3 {
+        return Ok(());
+    }
+    let machines = Api::new(ports.control());
+    let silent =
+        json!({"machines": numbers(&broken), "fraction": 0.3, "faults": [{"kind": "silent"}]});
+    let rotated = json!({"machines": "1,2", "username": "admin", "password": "rotated"});
+    must(&machines, Method::PUT, "/v1/faults", silent).await?;
+    must(&machines, Method::PUT, "/v1/credentials", rotated).await?;
+    Ok(())
+}
+
+/// Waits until a selector has this many nodes.
+async fn until_selected(admin: &Api, query: &str, count: usize) -> Result<(), Failure> {
+    let path = format!("/admin/v1/fleet?select={query}");
+    let reached = async {
+        loop {
+            let fleet = must(admin, Method::GET, &path, Value::Null).await?;
+            if fleet["name"].as_array().map(Vec::len) == Some(count) {
+                return Ok(());
+            }
+            sleep(LOOK_EVERY * 5).await;
+        }
+    };
+    let late = |_| format!("`{query}` did not come to select {count} nodes");
+    timeout(STAGE_LIMIT, reached).await.map_err(late)?
+}
+
+/// Names the racks, cuts the power of one, and brings back the machines that ran.
+pub(super) async fn outage(ports: &Ports, nodes: u32, say: fn(&str)) -> Result<(), Failure> {
+    let (api, admin) = (Api::new(ports.api(1)), Api::new(ports.admin(1)));
+    let machines = Api::new(ports.control());
+    let dark = rack(2, nodes);
+    if dark.is_empty() {
+        return Ok(());
+    }
+    for number in 1..=RACKS {
+        let Range { start, end } = rack(number, nodes);
+        if start < end {
+            let select = format!("sim-[{start:05}-{:05}]", end - 1);
+            let body = json!({"select": select, "rack": format!("r{number}")});
+            must(&admin, Method::POST, "/admin/v1/racks/assign", body).await?;
         }
     }
+    // Some are off, and have to be off afterwards too.
+    let running = dark.start..dark.end - (dark.end - dark.start) / 5;
+    for number in running.clone() {
+        let path = format!("/v1/nodes/sim-{number:05}/states/power");
+        must(&api, Method::PUT, &path, json!({"target": "power on"})).await?;
+    }
+    let (all, ran) = (dark.len(), running.len());
+    until_selected(&admin, "rack=r2+power=on", ran).await?;
+
+    let silent = json!({"machines": numbers(&dark), "faults": [{"kind": "silent"}]});
+    must(&machines, Method::PUT, "/v1/faults", silent).await?;
+    let off = json!({"machines": numbers(&dark), "state": "off"});
+    must(&machines, Method::PUT, "/v1/power", off).await?;
+    say(&format!(
+        "demo           rack r2 has lost its power; {ran} of its {all} machines were running"
+    ));
+    until_selected(&admin, "rack=r2+fault=power-failure", all).await?;
+    say("demo           baton has noticed it: the nodes of r2 have the fault `power failure`");
+    sleep(PAUSE / 3).await;
+
+    let back = json!({"machines": numbers(&dark), "kinds": ["silent"]});
+    must(&machines, Method::DELETE, "/v1/faults", back).await?;
+    until_selected(&admin, "rack=r2+fault=power-failure", 0).await?;
+    say(&format!(
+        "demo           the power is back, and {ran} machines wait for a decision. Press Resume on the dashboard, or run\n\
+         demo           baton corrections resume --admin 127.0.0.1:{}\n\
+         demo           otherwise the demo does it in {} s",
+        ports.admin(1),
+        PAUSE.as_secs()
+    ));
+    drop(timeout(PAUSE, until_selected(&admin, "rack=r2+held=outage", 0)).await);
+    let body = json!({"select": "rack=r2 held=outage"});
+    must(&admin, Method::POST, "/admin/v1/corrections/resume", body).await?;
+    until_selected(&admin, "rack=r2+power=on", ran).await?;
+    say(&format!(
+        "demo           rack r2 has recovered: the same {ran} machines run again"
+    ));
     Ok(())
 }

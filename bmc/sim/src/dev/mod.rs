@@ -62,7 +62,8 @@ pub struct DevArgs {
     /// Data directory. Default: a temporary directory that is removed at the end.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Run a demo scenario with deployments, BMC failures and a conductor crash.
+    /// Run a demo scenario with deployments, BMC failures, a conductor crash, and the power outage of a
+    /// rack with its recovery.
     #[arg(long)]
     demo: bool,
     /// The `baton` executable that the conductors run, such as another version. Default: this one.
@@ -139,6 +140,9 @@ impl DevArgs {
                     &data.path,
                     &images,
                 );
+                if self.demo {
+                    config = conductors::for_demo(&config);
+                }
                 if self.program.is_some() {
                     config = conductors::for_any_version(&config);
                 }
@@ -150,9 +154,22 @@ impl DevArgs {
                 bring_up(&ports, &farm, &ca, &images, &mut cluster, say).await?;
                 if self.demo {
                     demo::begin(&ports, &images, self.nodes).await?;
-                    cluster.last().inspect(|last| last.signal("-KILL"));
+                    // A majority has to remain.
+                    let last = cluster.last().filter(|_| self.conductors > 2);
+                    last.inspect(|last| last.signal("-KILL"));
                 }
-                conductors::watch(&program, &mut cluster, say).await
+                let outage = async {
+                    if self.demo
+                        && let Err(error) = demo::outage(&ports, self.nodes, say).await
+                    {
+                        say(&format!("demo           has stopped: {error}"));
+                    }
+                    std::future::pending().await
+                };
+                tokio::select! {
+                    outcome = conductors::watch(&program, &mut cluster, say) => outcome,
+                    never = Box::pin(outage) => never,
+                }
             };
             let outcome = tokio::select! {
                 biased;

@@ -1,0 +1,96 @@
+//! The emergency power-off of one machine: ends the work on its node, then switches it off.
+//!
+//! The power request also cancels a queued start and the power change of a pending clean-up, and
+//! power sync then keeps the machine off.
+
+use super::super::locks::{break_current, may_write_firmware};
+use super::forward::{Forwarder, Refusal};
+use super::{Admin, power};
+use axum::http::{Method, StatusCode};
+use baton_model::ids::NodeId;
+use baton_model::node::intent::IntentKind;
+use baton_model::node::power::PowerRequest;
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+use serde_json::json;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// What `last_error` of an interrupted operation names as the reason.
+const REASON: &str = "emergency power-off";
+
+/// With [`RETRY_AFTER`], enough for an election and a takeover.
+const ATTEMPTS_MAX: u32 = 10;
+
+/// Also how long the request waits for a clean-up that has taken the lock.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+pub(super) async fn switch_off(admin: &Admin, api: &Forwarder, node: NodeId) -> Result<(), String> {
+    let mut attempt = 1;
+    while let Err(refusal) = request(admin, api, node).await? {
+        let is_final = matches!(
+            refusal.status,
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND
+        );
+        if is_final || attempt == ATTEMPTS_MAX {
+            return Err(refusal.text);
+        }
+        attempt += 1;
+        sleep(RETRY_AFTER).await;
+    }
+    power::outcome(admin, api, node, PowerRequest::Off).await
+}
+
+/// Sends the request, and ends whatever holds the lock until it is accepted. The outer error is
+/// the reason why the machine must not be switched.
+async fn request(
+    admin: &Admin,
+    api: &Forwarder,
+    node: NodeId,
+) -> Result<Result<(), Refusal>, String> {
+    let mut sent = pin!(power::send(api, node, PowerRequest::Off));
+    loop {
+        end_work(admin, api, node).await?;
+        if let Ok(response) = timeout(RETRY_AFTER, &mut sent).await {
+            return Ok(response);
+        }
+    }
+}
+
+/// Why a power-off would do lasting damage.
+fn obstacle(node: &NodeRecord) -> Option<&'static str> {
+    if node.disable_power_off {
+        Some("disable_power_off is set: its BMC may not be able to switch it on again")
+    } else if may_write_firmware(node) {
+        Some("firmware may be being written, or RAID volumes changed: a power-off can destroy it")
+    } else {
+        None
+    }
+}
+
+/// Whether the lock is held by anything but a hard power-off.
+fn is_in_the_way(node: &NodeRecord) -> bool {
+    node.intent.as_ref().is_some_and(|intent| {
+        !matches!(intent.kind, IntentKind::Power { request, .. } if request == PowerRequest::Off)
+    })
+}
+
+/// If the work cannot be ended, the power request is refused and says why.
+async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), String> {
+    // Decided for the revision that is broken: a firmware job may begin at any moment.
+    let may_break = |node: &NodeRecord| obstacle(node).is_none() && is_in_the_way(node);
+    drop(break_current(admin, id, REASON, may_break).await);
+    let Some(node) = admin.ports.state.read().node(id).cloned() else {
+        return Ok(());
+    };
+    if let Some(obstacle) = obstacle(&node) {
+        return Err(obstacle.to_owned());
+    }
+    // Below feature level 3, a broken lock leaves this state, which refuses power requests.
+    if node.provision_state == ProvisionState::CleanWait && !node.is_locked() {
+        let abort = json!({"target": "abort"});
+        drop(api.send(Method::PUT, id, "states/provision", abort).await);
+    }
+    Ok(())
+}

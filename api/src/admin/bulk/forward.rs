@@ -1,0 +1,96 @@
+//! Sends the requests of a bulk action to the Bare Metal API of this process, with the credentials
+//! of the caller. So each node gets the same policy, checks and audit line as a single request.
+
+use crate::audit::AuditLog;
+use crate::client::error_text;
+use crate::cluster::Paced;
+use crate::http::service::PublicApi;
+use crate::http::version;
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, Request, StatusCode, header};
+use axum::response::Response;
+use baton_model::ids::NodeId;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// An error response of the Bare Metal API.
+pub(super) struct Refusal {
+    pub(super) status: StatusCode,
+    pub(super) text: String,
+}
+
+/// See the module.
+#[derive(Clone)]
+pub(crate) struct Forwarder {
+    api: PublicApi,
+    /// The head of the caller's request, before it was routed.
+    head: Arc<Parts>,
+}
+
+impl Forwarder {
+    pub(crate) fn new(api: &PublicApi, head: &Parts) -> Self {
+        let mut head = head.clone();
+        for name in [
+            header::CONTENT_LENGTH,
+            header::ACCEPT,
+            header::IF_NONE_MATCH,
+        ] {
+            head.headers.remove(name);
+        }
+        let latest = HeaderValue::from_static("latest");
+        head.headers.insert(version::HEADER, latest);
+        head.extensions.insert(Paced);
+        Self {
+            api: api.clone(),
+            head: Arc::new(head),
+        }
+    }
+
+    async fn respond(&self, method: Method, path: &str, body: &Value) -> Response {
+        let mut head = Parts::clone(&self.head);
+        head.method = method;
+        head.uri = path.parse().expect("paths consist of UUIDs and constants");
+        let body = if body.is_null() {
+            Bytes::new()
+        } else {
+            Bytes::from(body.to_string())
+        };
+        let request = Request::from_parts(head, Full::new(body));
+        let log = self.head.extensions.get::<Arc<AuditLog>>();
+        let line = log.and_then(|_| AuditLog::before(&request));
+        let response = Box::pin(self.api.handle(request)).await;
+        if let Some((log, line)) = log.zip(line) {
+            log.after(line, &response);
+        }
+        response
+    }
+
+    /// The response that asks for credentials, if the caller has no valid ones.
+    pub(super) async fn challenge(&self) -> Option<Response> {
+        let response = self.respond(Method::GET, "/v1/drivers", &Value::Null).await;
+        Some(response).filter(|response| response.status() == StatusCode::UNAUTHORIZED)
+    }
+
+    /// Sends a request to a path below a node.
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        node: NodeId,
+        path: &str,
+        body: Value,
+    ) -> Result<Value, Refusal> {
+        let path = format!("/v1/nodes/{node}/{path}");
+        let response = self.respond(method, &path, &body).await;
+        let status = response.status();
+        let bytes = response.into_body().collect().await;
+        let bytes = bytes.map(|all| all.to_bytes()).unwrap_or_default();
+        let document = serde_json::from_slice(&bytes).unwrap_or_default();
+        if status.is_success() {
+            return Ok(document);
+        }
+        let text = error_text(&document).unwrap_or_else(|| status.to_string());
+        Err(Refusal { status, text })
+    }
+}

@@ -1,0 +1,281 @@
+//! `/admin/v1/bulk/{action}`: one action on all nodes of a selector, for the dashboard and for
+//! `baton power`.
+//!
+//! `GET` shows which nodes it would take. `POST` runs it, and reports each node in a line of JSON.
+//! When the client disconnects, no further node is started; only an emergency power-off goes on.
+
+mod emergency;
+mod forward;
+mod power;
+
+pub(crate) use forward::Forwarder;
+
+use super::Admin;
+use super::error::AdminError;
+use super::fleet::{SelectQuery, name, selected};
+use crate::http::reply::Reply;
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::response::Response;
+use baton_model::ids::NodeId;
+use baton_model::node::power::PowerRequest;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use futures_util::StreamExt as _;
+use futures_util::stream::{FuturesUnordered, unfold};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use std::collections::HashSet;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+/// Bulk actions that a conductor runs at once: a few operators and their scripts, which may run
+/// `baton power` for each machine of a rack. An emergency power-off is never refused.
+pub(super) const RUNNING_MAX: usize = 1024;
+
+/// Nodes that one action works on at once: half of the calls that the sync pool can have open.
+const AT_ONCE_MAX: usize = 1024;
+
+/// A response without progress gets an empty line this often, well within the timeout of clients.
+const KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Action {
+    Power(PowerRequest),
+    EmergencyOff,
+    SetMaintenance,
+    EndMaintenance,
+    Sync,
+}
+
+const ACTIONS: [(&str, Action); 9] = [
+    ("on", Action::Power(PowerRequest::On)),
+    ("off", Action::Power(PowerRequest::Off)),
+    ("reboot", Action::Power(PowerRequest::Reboot)),
+    ("soft-off", Action::Power(PowerRequest::SoftOff)),
+    ("soft-reboot", Action::Power(PowerRequest::SoftReboot)),
+    ("emergency-off", Action::EmergencyOff),
+    ("set-maintenance", Action::SetMaintenance),
+    ("end-maintenance", Action::EndMaintenance),
+    ("sync", Action::Sync),
+];
+
+impl Action {
+    fn parse(word: &str) -> Result<Self, AdminError> {
+        let found = ACTIONS.iter().find(|(name, _)| *name == word);
+        found.map(|(_, action)| *action).ok_or_else(|| {
+            let names = ACTIONS.map(|(name, _)| name).join(", ");
+            let text = format!("There is no action '{word}'; use one of {names}.");
+            AdminError::new(StatusCode::NOT_FOUND, text)
+        })
+    }
+}
+
+/// The nodes that an action takes, by name.
+struct Plan {
+    nodes: Vec<Arc<NodeRecord>>,
+    /// Nodes in maintenance that are left out.
+    skipped: usize,
+    warning: Option<String>,
+}
+
+impl Plan {
+    /// Somebody may have their hands in a machine in maintenance, so only its own name or an
+    /// emergency switches it.
+    fn new(admin: &Admin, action: Action, select: &str) -> Result<Self, AdminError> {
+        let (mut nodes, warning) = selected(admin, select)?;
+        let all = nodes.len();
+        if matches!(action, Action::Power(_)) {
+            let words: HashSet<&str> = select.split_whitespace().collect();
+            nodes.retain(|node| !node.maintenance || words.contains(&*name(node)));
+        }
+        Ok(Self {
+            skipped: all - nodes.len(),
+            nodes,
+            warning,
+        })
+    }
+
+    /// Changes with the set of nodes.
+    fn digest(&self) -> String {
+        let mut hash = Sha256::new();
+        for node in &self.nodes {
+            hash.update(node.id.0.as_bytes());
+        }
+        HEXLOWER.encode(&hash.finalize())
+    }
+}
+
+/// `GET /admin/v1/bulk/{action}?select=...`
+pub(super) async fn preview(
+    State(admin): State<Arc<Admin>>,
+    Path(action): Path<String>,
+    Query(query): Query<SelectQuery>,
+) -> Result<Reply, AdminError> {
+    let plan = Plan::new(&admin, Action::parse(&action)?, &query.select)?;
+    let count = |is: fn(&NodeRecord) -> bool| plan.nodes.iter().filter(|node| is(node)).count();
+    Ok(Reply::of(&json!({
+        "names": plan.nodes.iter().map(|node| name(node)).collect::<Vec<_>>(),
+        "active": count(|node| node.provision_state.as_str() == "active"),
+        "protected": count(|node| node.protected),
+        "in_maintenance": count(|node| node.maintenance),
+        "locked": count(NodeRecord::is_locked),
+        "skipped": plan.skipped,
+        "digest": plan.digest(),
+        "warning": plan.warning,
+    })))
+}
+
+/// The body of a `POST`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct BulkRequest {
+    select: String,
+    /// From the preview that a person has confirmed.
+    digest: Option<String>,
+    /// For `set-maintenance`.
+    reason: Option<String>,
+    #[serde(default = "default_at_once")]
+    at_once: usize,
+    /// After one more, no further node is started.
+    #[serde(default = "default_failures")]
+    failures: usize,
+}
+
+const fn default_at_once() -> usize {
+    50
+}
+
+const fn default_failures() -> usize {
+    5
+}
+
+/// A running action.
+struct Run {
+    admin: Arc<Admin>,
+    api: Forwarder,
+    action: Action,
+    request: BulkRequest,
+}
+
+impl Run {
+    async fn maintenance(&self, method: Method, node: NodeId, body: Value) -> Result<(), String> {
+        let sent = self.api.send(method, node, "maintenance", body).await;
+        sent.map(drop).map_err(|refusal| refusal.text)
+    }
+
+    async fn one(&self, node: &NodeRecord) -> Result<(), String> {
+        match self.action {
+            Action::Power(request) => power::switch(&self.admin, &self.api, node, request).await,
+            Action::EmergencyOff => emergency::switch_off(&self.admin, &self.api, node.id).await,
+            Action::SetMaintenance => {
+                let body = json!({"reason": self.request.reason});
+                self.maintenance(Method::PUT, node.id, body).await
+            }
+            Action::EndMaintenance => self.maintenance(Method::DELETE, node.id, Value::Null).await,
+            Action::Sync => {
+                let (nodes, id) = (&self.admin.ports.nodes, self.admin.request_id());
+                let sent = nodes.request(node.id, id, NodeRequest::SyncNow).await;
+                sent.map(drop).map_err(|error| error.to_string())
+            }
+        }
+    }
+
+    /// `lines` gets one line for each node and a last one, so it holds no more than the plan.
+    async fn all(self, nodes: Vec<Arc<NodeRecord>>, lines: mpsc::UnboundedSender<Value>) {
+        let is_emergency = self.action == Action::EmergencyOff;
+        let (at_once, failures_max) = if is_emergency {
+            (AT_ONCE_MAX, usize::MAX)
+        } else {
+            let at_once = self.request.at_once.clamp(1, AT_ONCE_MAX);
+            (at_once, self.request.failures)
+        };
+        let (run, total) = (&self, nodes.len());
+        let (mut done, mut failed) = (0_usize, 0_usize);
+        let (mut rest, mut running) = (nodes.into_iter(), FuturesUnordered::new());
+        loop {
+            while running.len() < at_once
+                && failed <= failures_max
+                && (is_emergency || !lines.is_closed())
+                && let Some(node) = rest.next()
+            {
+                running.push(async move { (name(&node), run.one(&node).await.err()) });
+            }
+            let Some((node, error)) = running.next().await else {
+                break;
+            };
+            match &error {
+                None => done += 1,
+                Some(error) => {
+                    failed += 1;
+                    if is_emergency {
+                        tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
+                    }
+                }
+            }
+            drop(lines.send(json!({"node": node, "error": error})));
+        }
+        let stopped = failed > failures_max;
+        let result = json!({"total": total, "done": done, "failed": failed, "stopped": stopped});
+        drop(lines.send(result));
+    }
+}
+
+/// `POST /admin/v1/bulk/{action}`
+pub(super) async fn run(
+    State(admin): State<Arc<Admin>>,
+    Path(action): Path<String>,
+    api: Option<Extension<Forwarder>>,
+    body: Bytes,
+) -> Result<Response, AdminError> {
+    let request: BulkRequest = AdminError::parse(&body, r#"{"select": "<selector>"}"#)?;
+    let action = Action::parse(&action)?;
+    let unavailable = |text| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text);
+    let Extension(api) = api.ok_or_else(|| unavailable("This endpoint has no Bare Metal API."))?;
+    if let Some(unauthorized) = api.challenge().await {
+        return Ok(unauthorized);
+    }
+    let plan = Plan::new(&admin, action, &request.select)?;
+    if request
+        .digest
+        .as_ref()
+        .is_some_and(|digest| *digest != plan.digest())
+    {
+        let text = "The selector matches other nodes than in the preview; nothing was changed.";
+        return Err(AdminError::new(StatusCode::CONFLICT, text));
+    }
+    let permit = Arc::clone(&admin.bulk_actions).try_acquire_owned();
+    if permit.is_err() && action != Action::EmergencyOff {
+        return Err(unavailable("This conductor runs too many bulk actions."));
+    }
+    let (sender, lines) = mpsc::unbounded_channel();
+    let run = Run {
+        admin,
+        api,
+        action,
+        request,
+    };
+    tokio::spawn(async move {
+        run.all(plan.nodes, sender).await;
+        drop(permit);
+    });
+    let stream = unfold(lines, async |mut lines| {
+        let line = match timeout(KEEP_ALIVE, lines.recv()).await {
+            Ok(line) => format!("{}\n", line?),
+            Err(_) => "\n".to_owned(),
+        };
+        Some((Ok::<_, Infallible>(Bytes::from(line)), lines))
+    });
+    let mut response = Response::new(Body::from_stream(stream));
+    let kind = HeaderValue::from_static("application/x-ndjson");
+    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    Ok(response)
+}

@@ -1,0 +1,94 @@
+//! Switches one machine of a bulk action, and waits for the result.
+
+use super::Admin;
+use super::forward::{Forwarder, Refusal};
+use axum::http::Method;
+use baton_model::ids::NodeId;
+use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
+use baton_model::node::record::NodeRecord;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// How long one machine may take; large servers need minutes for a restart.
+const LIMIT: Duration = Duration::from_secs(900);
+
+/// How often the local record is checked, which costs one lookup.
+const POLL_EVERY: Duration = Duration::from_millis(50);
+
+/// How `last_error` begins after a power request has failed, as in Ironic.
+const FAILED: &str = "Failed to change power state";
+
+/// `planned` is the record when the action began, which may be long ago.
+pub(super) async fn switch(
+    admin: &Admin,
+    api: &Forwarder,
+    planned: &NodeRecord,
+    request: PowerRequest,
+) -> Result<(), String> {
+    let now = admin.ports.state.read().node(planned.id).cloned();
+    if let Some(now) = now {
+        if now.maintenance && !planned.maintenance {
+            return Err("the node was set to maintenance after this action began".to_owned());
+        }
+        let was_stopped = now.power_state == Some(PowerState::Off)
+            && now.power_source != planned.power_source
+            && now
+                .power_source
+                .is_some_and(|source| source.cause == PowerCause::User);
+        if was_stopped && request.target() == PowerState::On {
+            return Err("a user has switched the machine off after this action began".to_owned());
+        }
+    }
+    let sent = send(api, planned.id, request).await;
+    sent.map_err(|refusal| refusal.text)?;
+    outcome(admin, api, planned.id, request).await
+}
+
+pub(super) async fn send(
+    api: &Forwarder,
+    node: NodeId,
+    request: PowerRequest,
+) -> Result<(), Refusal> {
+    let body = json!({"target": request.as_str()});
+    let sent = api.send(Method::PUT, node, "states/power", body).await;
+    sent.map(drop)
+}
+
+/// Waits until an accepted request has ended. The Bare Metal API says how: it reads behind a
+/// barrier, and shows `last_error` only to those who may see it.
+pub(super) async fn outcome(
+    admin: &Admin,
+    api: &Forwarder,
+    node: NodeId,
+    request: PowerRequest,
+) -> Result<(), String> {
+    let is_switching = || {
+        let state = admin.ports.state.read();
+        state
+            .node(node)
+            .is_some_and(|node| node.target_power_state.is_some())
+    };
+    let ended = async {
+        loop {
+            match api.send(Method::GET, node, "states", Value::Null).await {
+                Ok(states) if states["target_power_state"].is_null() => return Ok(states),
+                Err(refusal) if refusal.status.is_client_error() => return Err(refusal.text),
+                // The work goes on during an election.
+                Ok(_) | Err(_) => sleep(POLL_EVERY).await,
+            }
+            while is_switching() {
+                sleep(POLL_EVERY).await;
+            }
+        }
+    };
+    let late = |_| format!("timed out after {} minutes", LIMIT.as_secs() / 60);
+    let states = timeout(LIMIT, ended).await.map_err(late)??;
+    let has_state = states["power_state"] == request.target().as_str();
+    match states["last_error"].as_str() {
+        // The record keeps its state when the BMC does not respond.
+        Some(error) if !has_state || error.starts_with(FAILED) => Err(error.to_owned()),
+        _ if has_state => Ok(()),
+        _ => Err(format!("the machine is in state {}", states["power_state"])),
+    }
+}

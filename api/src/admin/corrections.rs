@@ -1,0 +1,200 @@
+//! `/admin/v1/corrections`: the machines that power sync does not switch, and an operator's
+//! decisions about them.
+
+use super::Admin;
+use super::error::AdminError;
+use super::fleet::{each_node, name, selected};
+use super::trouble::held_for;
+use crate::http::out::time;
+use crate::http::reply::Reply;
+use axum::extract::State;
+use axum::http::StatusCode;
+use baton_model::command::Command;
+use baton_model::corrections::{CorrectionsCommand, NODES_MAX};
+use baton_model::ids::{NodeId, WallMs};
+use baton_model::node::held::{Held, HoldReason};
+use baton_model::node::record::NodeRecord;
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+/// Longest list of held nodes; `/admin/v1/fleet?select=held!=none` has all of them.
+const LISTED_MAX: usize = 1000;
+
+/// The hold of a node as operators see it.
+pub(super) fn held(held: &Held) -> Value {
+    json!({
+        "expected": held.expected,
+        "reason": held_for(held).as_str(),
+        "explanation": held_for(held).explanation(),
+        "since": time(held.since),
+        "fault": held.fault,
+    })
+}
+
+/// The operator's hold on all corrections, or null.
+fn hold_in_force(admin: &Admin) -> Value {
+    let state = admin.ports.state.read();
+    let hold = state.corrections().hold_at(admin.ports.env.clock.wall());
+    json!(hold.map(|hold| {
+        json!({"reason": hold.reason, "since": time(hold.since), "until": hold.until.and_then(time)})
+    }))
+}
+
+/// `GET /admin/v1/corrections`
+pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
+    let (mut waiting, mut queued, mut unreachable) = (Vec::new(), 0_u64, 0_u64);
+    each_node(&admin.ports.state, |_, node| {
+        queued += u64::from(node.queued.is_some());
+        if node.awaiting_decision().is_some() {
+            waiting.push(Arc::clone(node));
+        } else if node.held.is_some() && node.power_state.is_none() {
+            unreachable += 1;
+        }
+    });
+    waiting.sort_by_cached_key(|node| name(node));
+    let nodes = waiting.iter().take(LISTED_MAX).map(|node| {
+        json!({
+            "name": name(node), "rack": node.rack(), "power_state": node.power_state,
+            "held": node.awaiting_decision().map(held),
+        })
+    });
+    let hold = hold_in_force(&admin);
+    let braked = admin.ports.state.read().is_braked();
+    Reply::of(&json!({
+        "hold": hold,
+        "braked": braked,
+        "queued": queued,
+        "unreachable": unreachable,
+        "total": waiting.len(),
+        "nodes": nodes.collect::<Vec<_>>(),
+    }))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct HoldRequest {
+    reason: String,
+    /// Without it, the hold lasts until an operator ends it.
+    duration_s: Option<u32>,
+}
+
+/// `POST /admin/v1/corrections/hold`
+pub(super) async fn hold(
+    State(admin): State<Arc<Admin>>,
+    body: Bytes,
+) -> Result<Reply, AdminError> {
+    let request: HoldRequest = AdminError::parse(&body, r#"{"reason": "<why>"}"#)?;
+    if request.reason.trim().is_empty() || request.duration_s == Some(0) {
+        let text = "A hold needs a reason, and its duration must not be zero.";
+        return Err(AdminError::new(StatusCode::BAD_REQUEST, text));
+    }
+    admin.needs_level_3("Holding corrections")?;
+    let now = admin.ports.env.clock.wall();
+    let until = |seconds: u32| WallMs(now.0.saturating_add(u64::from(seconds) * 1000));
+    let command = CorrectionsCommand::Hold {
+        reason: request.reason.into(),
+        until: request.duration_s.map(until),
+    };
+    propose(&admin, command).await?;
+    Ok(Reply::of(&json!({"hold": hold_in_force(&admin)})))
+}
+
+async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), AdminError> {
+    // `apply` refuses none of them: it passes over nodes for which one has no meaning.
+    let proposer = &admin.ports.proposer;
+    proposer.propose(Command::Corrections(command)).await?;
+    Ok(())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct DecisionRequest {
+    /// Without it, all nodes that wait for a decision.
+    select: Option<String>,
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Decision {
+    Resume,
+    Accept,
+}
+
+impl Decision {
+    /// Why a held node is left as it is.
+    fn obstacle(self, node: &NodeRecord, held: &Held, is_selected: bool) -> Option<String> {
+        let is_restored = held.reason == HoldReason::Restore;
+        Some(match (self, &held.fault) {
+            (Self::Accept, _) if is_selected || !is_restored => return None,
+            (Self::Resume, _) if node.can_resume() => return None,
+            _ if is_restored => {
+                "it may be in use since the backup; check it, then accept it with a selector".into()
+            }
+            (_, Some(fault)) => format!("hardware fault: {fault}"),
+            _ if node.power_state.is_none() => "its BMC does not respond yet".into(),
+            _ => "it is in maintenance".into(),
+        })
+    }
+
+    async fn run(self, admin: &Admin, body: &[u8]) -> Result<Reply, AdminError> {
+        let request: DecisionRequest =
+            AdminError::parse(body, r#"{} or {"select": "<selector>"}"#)?;
+        admin.ports.proposer.barrier().await?;
+        let is_selected = request.select.is_some();
+        let (nodes, _) = selected(admin, request.select.as_deref().unwrap_or("*"))?;
+        let (mut taken, mut skipped) = (Vec::new(), Vec::new());
+        for node in &nodes {
+            let held = match self {
+                // The state of a machine that cannot be read is accepted only on purpose.
+                Self::Accept if !is_selected => node.awaiting_decision(),
+                // Its correction is under way already.
+                Self::Resume if node.target_power_state.is_some() => None,
+                _ => node.held.as_deref(),
+            };
+            match held.map(|held| self.obstacle(node, held, is_selected)) {
+                Some(None) => taken.push(node),
+                Some(Some(why)) => skipped.push(json!({"name": name(node), "why": why})),
+                None => {}
+            }
+        }
+        let ends_hold = self == Self::Resume && !is_selected && !hold_in_force(admin).is_null();
+        if !request.dry_run {
+            if ends_hold {
+                propose(admin, CorrectionsCommand::EndHold).await?;
+            }
+            for part in taken.chunks(NODES_MAX) {
+                let ids: Vec<NodeId> = part.iter().map(|node| node.id).collect();
+                let command = match self {
+                    Self::Resume => CorrectionsCommand::Resume(ids),
+                    Self::Accept => CorrectionsCommand::Accept(ids),
+                };
+                propose(admin, command).await?;
+            }
+        }
+        Ok(Reply::of(&json!({
+            "names": taken.iter().map(|node| name(node)).collect::<Vec<_>>(),
+            "skipped": skipped,
+            "ends_hold": ends_hold,
+            "hold": hold_in_force(admin),
+        })))
+    }
+}
+
+/// `POST /admin/v1/corrections/resume`
+pub(super) async fn resume(
+    State(admin): State<Arc<Admin>>,
+    body: Bytes,
+) -> Result<Reply, AdminError> {
+    Decision::Resume.run(&admin, &body).await
+}
+
+/// `POST /admin/v1/corrections/accept`
+pub(super) async fn accept(
+    State(admin): State<Arc<Admin>>,
+    body: Bytes,
+) -> Result<Reply, AdminError> {
+    Decision::Accept.run(&admin, &body).await
+}

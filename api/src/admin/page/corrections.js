@@ -1,0 +1,50 @@
+// Power corrections: their state, and the buttons that hold, resume and accept them.
+
+import { machines } from './bulk.js';
+import { ask, confirm, count, el, section, trouble } from './draw.js';
+
+const PATH = '/admin/v1/corrections';
+const SKIPPED_SHOWN = 5;
+const DURATIONS = [['until it is resumed', ''], ['for 1 hour', 3600], ['for 4 hours', 14400], ['for 1 day', 86400]];
+const DECISIONS = {
+  resume: { title: 'Resume', effect: 'They are switched to their expected power state. Starts are paced for each rack.' },
+  accept: { title: 'Accept', effect: 'They keep the power state that they have now. Machines of a restore can then be deployed.' },
+};
+
+const button = (text, act) => el('button', { type: 'button', onclick: () => act().catch((error) => trouble(error.message)) }, text);
+
+const decide = async (verb, select) => {
+  const { title, effect } = DECISIONS[verb];
+  const { names, skipped, ends_hold: endsHold } = await ask(`${PATH}/${verb}`, 'POST', { select, dry_run: true });
+  const text = [
+    names.length > 0 ? `${machines(names)} ${effect}` : `There is no machine to ${verb}.`,
+    endsHold && 'The hold on all corrections ends.',
+    ...skipped.slice(0, SKIPPED_SHOWN).map(({ name, why }) => `Skipped ${name}: ${why}.`),
+    skipped.length > SKIPPED_SHOWN && `${count(skipped.length - SKIPPED_SHOWN)} more are skipped.`,
+  ];
+  if (await confirm(`${title}?`, text.filter(Boolean).map((line) => el('p', {}, line)), title)) await ask(`${PATH}/${verb}`, 'POST', { select });
+};
+
+const hold = async () => {
+  const duration = el('select', {}, DURATIONS.map(([text, value]) => el('option', { value }, text)));
+  const text = [el('p', {}, 'Power sync goes on reading, but switches no machine in the whole cluster.'), el('label', {}, 'Hold ', duration)];
+  const reason = await confirm('Hold corrections?', text, 'Hold', true);
+  if (reason) await ask(`${PATH}/hold`, 'POST', { reason, duration_s: Number(duration.value) || null });
+};
+
+/** The buttons for some of the waiting machines. */
+export const decisions = (verbs, select) => verbs.map((verb) => button(DECISIONS[verb].title, () => decide(verb, select)));
+
+export const corrections = (report) => {
+  const until = report.hold?.until && ` until ${new Date(report.hold.until).toLocaleString()}`;
+  const notes = [
+    report.hold ? `held${until || ''}: ${report.hold.reason}` : report.braked ? 'stopped by the brake' : 'not held',
+    report.total > 0 && `${count(report.total)} wait for a decision`,
+    report.unreachable > 0 && `${count(report.unreachable)} more once their BMCs respond`,
+    report.queued > 0 && `${count(report.queued)} queued`,
+  ];
+  return section('Power corrections', notes.filter(Boolean).join(' · '), el('div', { class: 'actions' },
+    !report.hold && button('Hold corrections', hold),
+    (report.hold || report.total > 0) && button('Resume all', () => decide('resume')),
+    report.total > 0 && button('Accept all', () => decide('accept'))));
+};

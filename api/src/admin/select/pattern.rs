@@ -1,0 +1,196 @@
+//! Patterns in selectors: `*` is any text, and `[01-40,45]` is one of these numbers, as in the
+//! host lists of Slurm and ClusterShell.
+
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+/// Digits of a number in a range; more would not fit into 64 bits.
+const DIGITS_MAX: usize = 18;
+
+/// Numbers, padded with zeros to the width of the first one.
+#[derive(Debug)]
+struct Range {
+    numbers: RangeInclusive<u64>,
+    width: usize,
+}
+
+impl Range {
+    fn parse(text: &str) -> Option<Self> {
+        let (first, last) = text.split_once('-').unwrap_or((text, text));
+        let numbers = number(first)?..=number(last)?;
+        let width = first.len();
+        (!numbers.is_empty()).then_some(Self { numbers, width })
+    }
+
+    fn contains(&self, digits: &str) -> bool {
+        let has_width =
+            digits.len() == self.width || digits.len() > self.width && !digits.starts_with('0');
+        has_width && number(digits).is_some_and(|number| self.numbers.contains(&number))
+    }
+}
+
+fn number(digits: &str) -> Option<u64> {
+    let is_number = digits.len() <= DIGITS_MAX && digits.bytes().all(|byte| byte.is_ascii_digit());
+    digits.parse().ok().filter(|_| is_number)
+}
+
+#[derive(Debug)]
+enum Part {
+    Text(String),
+    Any,
+    Numbers(Vec<Range>),
+}
+
+/// A pattern with host ranges. It is matched and never expanded, so its size does not matter.
+#[derive(Debug)]
+pub(super) struct HostRange(Vec<Part>);
+
+impl HostRange {
+    /// `None` for a word without brackets.
+    ///
+    /// # Errors
+    /// The brackets do not contain numbers and ranges.
+    pub(super) fn parse(word: &str) -> Result<Option<Self>, String> {
+        if !word.contains(['[', ']']) {
+            return Ok(None);
+        }
+        let invalid = || format!("'{word}' is not a host range such as node[01-40,45]");
+        let (mut parts, mut rest) = (Vec::new(), word);
+        while !rest.is_empty() {
+            if let Some(after) = rest.strip_prefix('*') {
+                parts.push(Part::Any);
+                rest = after;
+            } else if let Some(after) = rest.strip_prefix('[') {
+                let (inside, after) = after.split_once(']').ok_or_else(invalid)?;
+                let ranges: Option<Vec<Range>> = inside.split(',').map(Range::parse).collect();
+                parts.push(Part::Numbers(ranges.ok_or_else(invalid)?));
+                rest = after;
+            } else {
+                let (text, after) = rest.split_at(rest.find(['*', '[']).unwrap_or(rest.len()));
+                if text.contains(']') {
+                    return Err(invalid());
+                }
+                parts.push(Part::Text(text.to_owned()));
+                rest = after;
+            }
+        }
+        Ok(Some(Self(parts)))
+    }
+
+    pub(super) fn matches(&self, text: &str) -> bool {
+        // The offsets at which the parts so far can end, in ascending order.
+        let mut ends = vec![0];
+        for part in &self.0 {
+            let Some(&first) = ends.first() else {
+                return false;
+            };
+            ends = match part {
+                Part::Any => (first..=text.len()).collect(),
+                Part::Text(wanted) => {
+                    let fits = |at: &usize| text.get(*at..).is_some_and(|t| t.starts_with(wanted));
+                    let starts = ends.into_iter().filter(fits);
+                    starts.map(|at| at + wanted.len()).collect()
+                }
+                Part::Numbers(ranges) => {
+                    let is_number = |start: usize, end: usize| {
+                        let digits = text.get(start..end).filter(|d| d.len() <= DIGITS_MAX);
+                        digits.is_some_and(|d| ranges.iter().any(|range| range.contains(d)))
+                    };
+                    (first..=text.len())
+                        .filter(|end| ends.iter().any(|start| is_number(*start, *end)))
+                        .collect()
+                }
+            };
+        }
+        ends.contains(&text.len())
+    }
+}
+
+/// Splits a list at the commas that are not in brackets.
+pub(super) fn split_list(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_inside = false;
+    text.split(move |c| {
+        is_inside = c == '[' || is_inside && c != ']';
+        c == ',' && !is_inside
+    })
+}
+
+/// An address block in CIDR notation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Block {
+    address: IpAddr,
+    prefix: u32,
+}
+
+impl Block {
+    pub(super) fn parse(word: &str) -> Option<Self> {
+        let (address, prefix) = word.split_once('/')?;
+        let (address, prefix) = (address.parse().ok()?, prefix.parse().ok()?);
+        (prefix <= bits(address).1).then_some(Self { address, prefix })
+    }
+
+    pub(super) fn contains(self, address: IpAddr) -> bool {
+        let ((own, width), (other, other_width)) = (bits(self.address), bits(address));
+        width == other_width && (own ^ other).checked_shr(width - self.prefix).unwrap_or(0) == 0
+    }
+}
+
+/// An address as a number, and how many bits it has.
+fn bits(address: IpAddr) -> (u128, u32) {
+    match address {
+        IpAddr::V4(address) => (address.to_bits().into(), 32),
+        IpAddr::V6(address) => (address.to_bits(), 128),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::is_like;
+    use super::*;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    fn matches(pattern: &str, text: &str) -> bool {
+        HostRange::parse(pattern).unwrap().unwrap().matches(text)
+    }
+
+    #[test]
+    fn zeros_count() {
+        assert!(matches("node[01-40]", "node07") && !matches("node[01-40]", "node7"));
+        assert!(matches("node[1-40]", "node7") && !matches("node[1-40]", "node07"));
+        assert!(matches("r[1-2]n[08-120,200]", "r2n100") && !matches("n[1-4]", "n41"));
+        for wrong in [
+            "n[", "n]", "n[]", "n[4-1]", "n[a-c]", "n[1-]", "n[+1]", "n[[1]]",
+        ] {
+            assert!(HostRange::parse(wrong).is_err(), "{wrong}");
+        }
+        let list: Vec<&str> = split_list("a[1,2],b,c[3]").collect();
+        assert_eq!(list, ["a[1,2]", "b", "c[3]"]);
+    }
+
+    proptest! {
+        #[test]
+        fn a_range_matches_what_its_expansion_matches(
+            before in "[a1*]{0,2}",
+            ranges in vec((0..12_u32, 0..100_u32, 1..3_usize), 1..3),
+            after in "[ä0*]{0,2}",
+            text in "a?[012]{1,3}ä?",
+        ) {
+            let written = ranges.iter().map(|(first, more, width)| format!("{first:0width$}-{}", first + more));
+            let pattern = format!("{before}[{}]{after}", written.collect::<Vec<_>>().join(","));
+            let is_wanted = ranges.iter().any(|(first, more, width)| {
+                (*first..=first + more).any(|n| is_like(&format!("{before}{n:0width$}{after}"), &text))
+            });
+            prop_assert_eq!(matches(&pattern, &text), is_wanted, "{}", pattern);
+        }
+
+        #[test]
+        fn a_block_contains_the_addresses_with_its_prefix(own: u32, flipped in 0..32_u32, prefix in 0..=32_u32) {
+            let address = |bits: u32| IpAddr::from(bits.to_be_bytes());
+            let block = Block::parse(&format!("{}/{prefix}", address(own))).unwrap();
+            prop_assert!(block.contains(address(own)));
+            prop_assert_eq!(block.contains(address(own ^ (1 << (31 - flipped)))), flipped >= prefix);
+            prop_assert!(!block.contains(IpAddr::from(u128::from(own).to_be_bytes())));
+        }
+    }
+}

@@ -1,0 +1,354 @@
+//! `baton power`, `baton corrections` and `baton rack`, against the admin endpoint.
+
+use crate::admin::{admin, ask, get};
+use crate::auth::{basic, users};
+use crate::world::World;
+use axum::body::Bytes;
+use axum::http::{Method, Request, StatusCode};
+use axum::response::IntoResponse as _;
+use baton_api::{Auth, ServeOptions, answer_operator, serve};
+use baton_cli::FleetCommand;
+use baton_model::command::{Command, NodeChange};
+use baton_model::ids::NodeId;
+use baton_model::json::Json;
+use baton_model::level::LEVEL;
+use baton_model::node::edit::Refused;
+use baton_model::node::held::{Held, HoldReason};
+use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::provision::Verb;
+use baton_model::port::node::NodeRequest;
+use clap::Parser;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use serde_json::{Value, json};
+use std::cell::RefCell;
+use tokio::net::TcpListener;
+
+#[derive(Parser)]
+struct Line {
+    #[command(subcommand)]
+    command: FleetCommand,
+}
+
+/// A cluster of this feature level with the nodes `n1` to `n9`.
+async fn fleet(level: u32) -> (World, Vec<NodeId>) {
+    let world = World::new();
+    world.cluster.apply(Command::RaiseLevel(level));
+    let mut nodes = Vec::new();
+    for number in 1..=9 {
+        nodes.push(world.enroll(&format!("n{number}")).await);
+    }
+    (world, nodes)
+}
+
+/// Runs a command. Returns its output, warnings and error, with a prefix for the last two.
+async fn baton(world: &World, line: &str) -> String {
+    baton_with(world, line, true).await
+}
+
+async fn baton_with(world: &World, line: &str, has_bulk_actions: bool) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = listener.local_addr().expect("bound").to_string();
+    let (operators, api) = (admin(world), world.api.clone());
+    let respond = move |request: Request<Incoming>| {
+        let (operators, api) = (operators.clone(), api.clone());
+        async move {
+            if !has_bulk_actions && request.uri().path().contains("/bulk/") {
+                return (StatusCode::NOT_FOUND, r#"{"error":"Unknown path."}"#).into_response();
+            }
+            answer_operator(&operators, &api, true, request).await
+        }
+    };
+    let options = ServeOptions::default();
+    let server = tokio::spawn(serve(listener, respond, options, std::future::pending()));
+    let words = ["baton"].into_iter().chain(line.split(' '));
+    let command = Line::parse_from(words.chain(["--admin", &address])).command;
+    let lines = RefCell::new(Vec::new());
+    let print = |text: &str| lines.borrow_mut().push(text.to_owned());
+    let warn = |text: &str| print(&format!("warning: {text}"));
+    if let Err(error) = command.run(&print, &warn).await {
+        print(&format!("error: {error}"));
+    }
+    server.abort();
+    lines.into_inner().join("\n")
+}
+
+/// The names that a selector has.
+async fn names(world: &World, select: &str) -> String {
+    let path = format!("/admin/v1/bulk/sync?select={select}");
+    let preview = get(&admin(world), &path).await;
+    let names = preview["names"].as_array().expect("a list").iter();
+    names
+        .filter_map(Value::as_str)
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+async fn set_maintenance(world: &World, name: &str) {
+    let path = format!("/v1/nodes/{name}/maintenance");
+    world.put(&path, json!({})).await.expect(202);
+}
+
+/// Sends a bulk action as the dashboard does. Returns the status and the body.
+async fn post(world: &World, action: &str, login: Option<&str>, body: Value) -> (u16, String) {
+    let mut request = Request::post(format!("/admin/v1/bulk/{action}"));
+    if let Some(login) = login {
+        request = request.header("authorization", basic(login));
+    }
+    let request = request.body(Full::new(Bytes::from(body.to_string())));
+    let is_open = login.is_none();
+    let response =
+        answer_operator(&admin(world), &world.api, is_open, request.expect("valid")).await;
+    let status = response.status().as_u16();
+    let body = response.into_body().collect().await.expect("complete");
+    (
+        status,
+        String::from_utf8_lossy(&body.to_bytes()).into_owned(),
+    )
+}
+
+#[tokio::test]
+async fn machines_in_maintenance_are_switched_by_name_only_with_old_and_new_conductors() {
+    for has_bulk_actions in [true, false] {
+        let (world, _) = fleet(LEVEL).await;
+        set_maintenance(&world, "n2").await;
+        let run = async |line| baton_with(&world, line, has_bulk_actions).await;
+        let skipped = "warning: skipped machines in maintenance: 1; name a machine to include it";
+        assert_eq!(
+            run("power on n[1-3] --dry-run").await,
+            format!("{skipped}\nn1\nn3\n2 machines; nothing was changed")
+        );
+        assert_eq!(names(&world, "power=on").await, "");
+        assert_eq!(
+            run("power on n[1-3] --yes").await,
+            format!("{skipped}\n2 of 2 machines succeeded")
+        );
+        assert_eq!(names(&world, "power=on").await, "n1 n3");
+        assert_eq!(run("power on n2").await, "1 of 1 machines succeeded");
+        assert_eq!(run("power on x*").await, "error: no node matches `x*`");
+    }
+}
+
+#[tokio::test]
+async fn starts_are_paced_once_all_conductors_know_how() {
+    for level in [2, LEVEL] {
+        let (world, _) = fleet(level).await;
+        assert_eq!(
+            baton(&world, "power on n1").await,
+            "1 of 1 machines succeeded"
+        );
+        let request = world.owner.asked.lock().expect("fine").pop();
+        let is_paced = request.expect("one").2 == NodeRequest::PacedPower((PowerRequest::On, None));
+        assert_eq!(is_paced, level == LEVEL);
+    }
+}
+
+#[tokio::test]
+async fn an_action_stops_after_too_many_failures_and_an_emergency_does_not() {
+    let (world, _) = fleet(LEVEL).await;
+    *world.owner.trouble.lock().expect("fine") = Some(Refused::new(403, "no").into());
+    assert_eq!(
+        baton(&world, "power off * -y --at-once 1 --failures 1").await,
+        "n1: no\nn2: no\nerror: stopped after 2 failures: 0 of 9 machines succeeded"
+    );
+    let output = baton(&world, "power off * -y --emergency").await;
+    assert!(output.contains("n9: no"), "{output}");
+    assert!(output.ends_with("9 of 9 machines failed"), "{output}");
+}
+
+#[tokio::test]
+async fn a_failed_request_is_no_success_because_the_record_has_the_state() {
+    let (world, nodes) = fleet(LEVEL).await;
+    let error = "Failed to change power state to 'power off': the BMC does not respond";
+    let changes = vec![NodeChange::LastError(Some(error.into()))];
+    world.cluster.act(nodes[0], changes);
+    let output = baton(&world, "power off n1 --emergency").await;
+    assert!(output.starts_with(&format!("n1: {error}")), "{output}");
+}
+
+#[tokio::test]
+async fn an_emergency_reaches_all_machines_but_those_that_it_would_damage() {
+    let (world, nodes) = fleet(LEVEL).await;
+    set_maintenance(&world, "n1").await;
+    let firmware = json!({"interface": "firmware", "step": "update", "bmc_jobs": {}});
+    let erase = json!({"interface": "deploy", "step": "erase_devices"});
+    for (node, step) in [(nodes[1], erase), (nodes[2], firmware)] {
+        let info = json!({"clean_steps": [step], "clean_step_index": 0}).to_string();
+        let verbs = [Verb::Manage, Verb::Done, Verb::Clean];
+        let mut changes = Vec::from(verbs.map(|verb| NodeChange::Provision { verb, target: None }));
+        changes.push(NodeChange::InternalInfo(Json::parse(&info).expect("JSON")));
+        world.cluster.lock(node);
+        world.cluster.act(node, changes);
+    }
+    let flag = json!([{"op": "add", "path": "/disable_power_off", "value": true}]);
+    world.patch("/v1/nodes/n4", flag).await.expect(200);
+    let output = baton(&world, "power off n[1-5] --emergency --yes").await;
+    for part in [
+        "n3: firmware",
+        "n4: disable_power_off",
+        "3 of 5",
+        "error: 2 of 5",
+    ] {
+        assert!(output.contains(part), "{part}: {output}");
+    }
+    assert_eq!(names(&world, "power=off").await, "n1 n2 n5");
+    assert_eq!(names(&world, "state=clean-failed").await, "n2");
+    assert_eq!(names(&world, "locked=yes").await, "n3");
+}
+
+#[tokio::test]
+async fn an_action_takes_no_other_nodes_than_were_confirmed() {
+    let (world, _) = fleet(LEVEL).await;
+    let preview = get(&admin(&world), "/admin/v1/bulk/on?select=n*").await;
+    world.enroll("new").await;
+    let body = json!({"select": "n*", "digest": preview["digest"]});
+    assert_eq!(post(&world, "on", None, body).await.0, 409);
+    assert_eq!(
+        post(&world, "on", None, json!({"select": " "})).await.0,
+        400
+    );
+    assert_eq!(names(&world, "power=on").await, "");
+    let body = json!({"select": "n[1-9]", "digest": preview["digest"], "reason": "cables"});
+    assert_eq!(post(&world, "set-maintenance", None, body).await.0, 200);
+    assert_eq!(names(&world, "maintenance=no").await, "new");
+}
+
+#[tokio::test]
+async fn an_action_needs_the_credentials_that_a_single_request_needs() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = users(dir.path(), "secret");
+    let world = World::with(|options| options.auth = Auth::HttpBasic(file));
+    let (login, node) = (basic("me:secret"), r#"{"driver": "fake-hardware"}"#);
+    let headers = [("authorization", login.as_str())];
+    let created = world.raw(Method::POST, "/v1/nodes", &headers, node).await;
+    created.expect(201);
+    let all = json!({"select": "*"});
+    let refused = post(&world, "emergency-off", Some("me:wrong"), all.clone()).await;
+    assert_eq!(refused.0, 401);
+    assert!(world.owner.asked.lock().expect("fine").is_empty());
+    let (status, body) = post(&world, "on", Some("me:secret"), all).await;
+    assert!(status == 200 && body.contains(r#""done":1"#), "{body}");
+}
+
+#[tokio::test]
+async fn racks_are_named_listed_and_selected() {
+    let (world, _) = fleet(LEVEL).await;
+    assert_eq!(
+        baton(&world, "rack set R1 n[1-4]").await,
+        "4 nodes are in rack r1"
+    );
+    baton(&world, "rack unset n4").await;
+    assert_eq!(names(&world, "rack=r[1-9]").await, "n1 n2 n3");
+    let racks = baton(&world, "rack").await;
+    assert!(
+        racks.contains("r1       3") && racks.contains("unknown  6"),
+        "{racks}"
+    );
+    assert!(
+        baton(&world, "rack set a,b n1")
+            .await
+            .starts_with("error: ")
+    );
+    let (old, _) = fleet(2).await;
+    for line in ["rack set r1 n1", "corrections hold --reason work"] {
+        assert!(baton(&old, line).await.contains("needs feature level 3"));
+    }
+}
+
+/// `n1` to `n4` are held by the brake, `n4` also has a fault, and `n5` differs from a backup.
+async fn held_fleet() -> World {
+    let (world, nodes) = fleet(LEVEL).await;
+    for (number, node) in (1..=5).zip(nodes) {
+        world.power(node, PowerState::Off);
+        let held = Held {
+            expected: PowerState::On,
+            reason: if number == 5 {
+                HoldReason::Restore
+            } else {
+                HoldReason::Brake
+            },
+            since: baton_model::ids::WallMs(1_700_000_000_000),
+            fault: (number == 4).then(|| "fan 2 has stopped".into()),
+        };
+        world
+            .cluster
+            .act(node, vec![NodeChange::Hold(Box::new(held))]);
+    }
+    world
+}
+
+#[tokio::test]
+async fn held_machines_need_attention_and_each_entry_selects_its_own() {
+    let world = held_fleet().await;
+    baton(&world, "rack set r1 *").await;
+    let api = admin(&world);
+    let problems = get(&api, "/admin/v1/attention").await;
+    let mut found = Vec::new();
+    for problem in problems.as_array().expect("a list") {
+        if let Some(select) = problem["select"].as_str() {
+            found.push(names(&world, &select.replace(' ', "+")).await);
+        }
+    }
+    assert_eq!(found, ["n1 n2 n3", "n4", "n5"]);
+    let status = baton(&world, "status").await;
+    assert!(
+        status.contains("'held=brake power=off rack=r1'"),
+        "{status}"
+    );
+    let list = baton(&world, "corrections").await;
+    assert!(
+        list.contains("the brake has stopped") && list.contains("fan 2"),
+        "{list}"
+    );
+    let (_, metrics) = ask(&api, Method::GET, "/metrics", None).await;
+    assert!(String::from_utf8_lossy(&metrics).contains(r#"baton_nodes_held{reason="brake"} 3"#));
+}
+
+#[tokio::test]
+async fn only_a_resume_without_a_selector_ends_the_hold() {
+    let world = held_fleet().await;
+    let held = baton(&world, "corrections hold --reason cables --for 2h").await;
+    assert!(
+        held.ends_with("until 2023-11-15T00:15:00+00:00: cables"),
+        "{held}"
+    );
+    assert!(
+        baton(&world, "status")
+            .await
+            .contains("hold on all power corrections")
+    );
+    baton(&world, "corrections resume --dry-run").await;
+    assert!(
+        baton(&world, "corrections resume n1")
+            .await
+            .ends_with("cables")
+    );
+    assert_eq!(names(&world, "held=brake").await, "n2 n3");
+    let output = baton(&world, "corrections resume --yes").await;
+    for part in [
+        "skipped n4: hardware fault",
+        "skipped n5",
+        "hold has ended",
+        "2 machines",
+    ] {
+        assert!(output.contains(part), "{part}: {output}");
+    }
+    let report = get(&admin(&world), "/admin/v1/corrections").await;
+    assert_eq!(
+        (&report["queued"], &report["hold"]),
+        (&json!(3), &Value::Null)
+    );
+}
+
+#[tokio::test]
+async fn machines_of_a_restore_are_accepted_only_with_a_selector() {
+    let world = held_fleet().await;
+    let output = baton(&world, "corrections accept --yes").await;
+    assert!(
+        output.ends_with("4 machines keep their power state"),
+        "{output}"
+    );
+    assert_eq!(names(&world, "held!=none").await, "n5");
+    baton(&world, "corrections accept held=restore").await;
+    assert_eq!(names(&world, "held!=none").await, "");
+}

@@ -1,0 +1,79 @@
+//! The arguments that many commands share.
+
+use super::{ClientError, Operator};
+use baton_config::{Config, Environment};
+use clap::Args;
+use clap_complete::engine::CompletionCandidate;
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Which conductor to ask.
+#[derive(Clone, Debug, Args)]
+pub struct AdminArgs {
+    /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
+    #[arg(long, short, value_name = "FILE")]
+    pub(super) config: Option<PathBuf>,
+    /// Admin endpoint of any conductor. Default: `[admin] listen` in the configuration.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) admin: Option<String>,
+}
+
+impl AdminArgs {
+    pub(super) fn operator(&self) -> Result<Operator, ClientError> {
+        Operator::new(&load(self.config.as_deref())?, self.admin.as_deref())
+    }
+}
+
+/// In which form the answer is wanted.
+#[derive(Clone, Debug, Args)]
+pub struct FormArgs {
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+    /// Output format, as in `kubectl` and `openstack`.
+    #[arg(short, long, value_name = "FORMAT", value_parser = ["json"], hide = true)]
+    output: Option<String>,
+}
+
+impl FormArgs {
+    pub(super) const fn is_json(&self) -> bool {
+        self.json || self.output.is_some()
+    }
+}
+
+/// The names of nodes that begin like this, for a shell that completes them.
+pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
+    /// Nobody waits longer for a Tab.
+    const PATIENCE: Duration = Duration::from_secs(2);
+    let ask = async |start: &str| {
+        let admin = AdminArgs {
+            config: None,
+            admin: None,
+        };
+        let operator = admin.operator()?;
+        operator.selected(&format!("{start}*"), &|_| {}).await
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let found = current
+        .to_str()
+        .zip(runtime.ok())
+        .and_then(|(start, runtime)| {
+            let asked =
+                runtime.block_on(async { tokio::time::timeout(PATIENCE, ask(start)).await });
+            asked.ok()?.ok()
+        });
+    let nodes = found.into_iter().flatten();
+    nodes
+        .map(|node| CompletionCandidate::new(node.name))
+        .collect()
+}
+
+/// The configuration that a command names, or that of this computer's conductor.
+pub(super) fn load(file: Option<&Path>) -> Result<Config, ClientError> {
+    Config::load(Config::file(file), &Environment::of_process()).map_err(ClientError::because(
+        "could not load the configuration".to_owned(),
+    ))
+}

@@ -1,0 +1,200 @@
+//! `baton corrections`: shows the machines that power sync does not switch, and decides about them.
+
+use super::args::{AdminArgs, FormArgs};
+use super::screen::confirm;
+use super::status::{columns, word};
+use super::{ClientError, Operator, list};
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+
+/// `baton corrections`
+#[derive(Debug, Subcommand)]
+pub enum CorrectionsCommand {
+    /// Show whether power sync corrects machines, and which ones wait for a decision. This is the
+    /// default.
+    List {
+        /// The conductor.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormArgs,
+    },
+    /// Stop all power corrections in the cluster, ahead of planned work. Power states are still
+    /// read and recorded.
+    Hold {
+        /// The conductor.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// Reason, which `baton status` and the dashboard show.
+        #[arg(long)]
+        reason: String,
+        /// End the hold after this time, such as `30m`, `4h` or `2d`. Its end starts no machine.
+        /// Default: at the next `baton corrections resume`.
+        #[arg(long = "for", value_name = "DURATION")]
+        duration: Option<String>,
+    },
+    /// Switch the waiting machines to their expected power state; starts are paced for each rack.
+    /// Without a selector, also end the hold.
+    Resume(DecisionArgs),
+    /// Keep the power state that the waiting machines have now. Machines that differ from a
+    /// restored backup need a selector.
+    Accept(DecisionArgs),
+}
+
+/// Which of the waiting machines.
+#[derive(Debug, Args)]
+pub struct DecisionArgs {
+    #[command(flatten)]
+    admin: AdminArgs,
+    /// Node names, patterns and filters, such as `rack=r12` or `held=outage`. Default: all waiting
+    /// machines.
+    #[arg(value_name = "SELECTOR")]
+    select: Vec<String>,
+    /// List the machines and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Skip the confirmation prompt, which appears on a terminal for more than one machine.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+/// The words of one decision.
+struct Decision {
+    verb: &'static str,
+    question: &'static str,
+    result: &'static str,
+}
+
+const RESUME: Decision = Decision {
+    verb: "resume",
+    question: "switch to the expected power state",
+    result: "are being switched; `baton corrections` shows the progress",
+};
+
+const ACCEPT: Decision = Decision {
+    verb: "accept",
+    question: "keep the present power state",
+    result: "keep their power state",
+};
+
+impl CorrectionsCommand {
+    pub(super) async fn run(self, warn: &dyn Fn(&str)) -> Result<String, ClientError> {
+        match self {
+            Self::List { admin, form } => {
+                let report = admin.operator()?.get("/admin/v1/corrections").await?;
+                Ok(if form.is_json() {
+                    format!("{report:#}")
+                } else {
+                    table(&report)
+                })
+            }
+            Self::Hold {
+                admin,
+                reason,
+                duration,
+            } => {
+                let duration = duration.as_deref().map(baton_api::parse_duration);
+                let duration = duration.transpose().map_err(ClientError::new)?;
+                let body = json!({"reason": reason, "duration_s": duration.map(|d| d.as_secs())});
+                let operator = admin.operator()?;
+                let response = operator.post("/admin/v1/corrections/hold", body).await?;
+                Ok(held(&response["hold"]).unwrap_or_else(|| "the hold has ended".to_owned()))
+            }
+            Self::Resume(args) => args.admin.operator()?.decide(&RESUME, &args, warn).await,
+            Self::Accept(args) => args.admin.operator()?.decide(&ACCEPT, &args, warn).await,
+        }
+    }
+}
+
+impl Operator {
+    async fn decide(
+        &self,
+        decision: &Decision,
+        args: &DecisionArgs,
+        warn: &dyn Fn(&str),
+    ) -> Result<String, ClientError> {
+        let path = format!("/admin/v1/corrections/{}", decision.verb);
+        let select = (!args.select.is_empty()).then(|| args.select.join(" "));
+        let body = |dry_run: bool| json!({"select": select, "dry_run": dry_run});
+        let mut response = self.post(&path, body(true)).await?;
+        if !args.dry_run {
+            let count = list(&response["names"]).len();
+            let question = format!("{}: {count} machines?", decision.question);
+            if count > 1 && !args.yes && !confirm(&question) {
+                return Err(ClientError::new("nothing was changed"));
+            }
+            response = self.post(&path, body(false)).await?;
+        }
+        for node in list(&response["skipped"]) {
+            let (name, why) = (word(&node["name"]), word(&node["why"]));
+            warn(&format!("skipped {name}: {why}"));
+        }
+        let names = list(&response["names"]);
+        let mut lines = Vec::new();
+        if args.dry_run {
+            lines.extend(names.iter().map(word));
+            lines.push(format!("{} machines; nothing was changed", names.len()));
+        } else {
+            lines.extend((response["ends_hold"] == true).then(|| "the hold has ended".to_owned()));
+            lines.push(match names.len() {
+                0 => format!("there is no machine to {}", decision.verb),
+                count => format!("{count} machines {}", decision.result),
+            });
+            lines.extend(held(&response["hold"]));
+        }
+        Ok(lines.join("\n"))
+    }
+}
+
+/// The operator's hold, if there is one.
+fn held(hold: &Value) -> Option<String> {
+    let (reason, since) = (hold["reason"].as_str()?, word(&hold["since"]));
+    let until = hold["until"].as_str();
+    let until = until.unwrap_or("`baton corrections resume`");
+    Some(format!(
+        "corrections are held since {since}, until {until}: {reason}"
+    ))
+}
+
+fn table(report: &Value) -> String {
+    let mut lines = Vec::from_iter(held(&report["hold"]));
+    if report["braked"] == true {
+        lines.push("the brake has stopped corrections: many machines differed at once".to_owned());
+    }
+    if lines.is_empty() {
+        lines.push("corrections are neither held nor stopped by the brake".to_owned());
+    }
+    for (key, what) in [
+        ("queued", "wait for their turn to be switched"),
+        (
+            "unreachable",
+            "will be listed when their BMCs respond again",
+        ),
+        ("total", "wait for `baton corrections resume` or `accept`"),
+    ] {
+        if report[key].as_u64() > Some(0) {
+            lines.push(format!("{} machines {what}", report[key]));
+        }
+    }
+    let nodes = list(&report["nodes"]);
+    if !nodes.is_empty() {
+        let power = |state: &Value| word(state).replace("power ", "");
+        let mut rows =
+            vec![["NAME", "RACK", "POWER", "EXPECTED", "HELD", "SINCE", ""].map(str::to_owned)];
+        rows.extend(nodes.iter().map(|node| {
+            let held = &node["held"];
+            [
+                word(&node["name"]),
+                word(&node["rack"]),
+                power(&node["power_state"]),
+                power(&held["expected"]),
+                word(&held["reason"]),
+                word(&held["since"]),
+                held["fault"].as_str().unwrap_or_default().to_owned(),
+            ]
+        }));
+        lines.push(format!("\n{}", columns(&rows).trim_end()));
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,58 @@
+//! `baton power` with a conductor of a version without bulk actions, as during an upgrade: one
+//! request for each machine.
+
+use super::super::batch::Pace;
+use super::super::nodes::Node;
+use super::{ClientError, Operator, Plan, PowerAction, preview_of};
+use hyper::Method;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// How long one machine may take; large servers need minutes for a restart.
+const LIMIT: Duration = Duration::from_secs(900);
+
+impl Operator {
+    /// Switches one machine, and waits until it is as wanted.
+    async fn switch(&self, name: &str, action: PowerAction) -> Result<(), ClientError> {
+        let path = format!("/v1/nodes/{name}/states");
+        let request = action.request();
+        let body = json!({"target": request.as_str()});
+        self.ask(Method::PUT, &format!("{path}/power"), Some(body))
+            .await?;
+        let rests = |states: &Value| states["target_power_state"].is_null();
+        let states = self.until(&path, LIMIT, rests).await?;
+        if states["power_state"] == request.target().as_str() {
+            return Ok(());
+        }
+        let error = states["last_error"].as_str();
+        let now = || format!("the machine is in state {}", states["power_state"]);
+        Err(ClientError::new(error.map_or_else(now, str::to_owned)))
+    }
+
+    pub(super) async fn power_by_node(
+        &self,
+        plan: &Plan,
+        tell: &dyn Fn(&str),
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let mut nodes = self.selected(&plan.select, warn).await?;
+        let (all, mut pace) = (nodes.len(), plan.pace);
+        if plan.is_emergency {
+            warn("this conductor runs an older version: locked machines will not be switched");
+            pace = Pace {
+                failures_max: usize::MAX,
+                ..pace
+            };
+        } else {
+            let is_named = |node: &Node| plan.select.split_whitespace().any(|w| w == node.name);
+            nodes.retain(|node| !node.is_in_maintenance || is_named(node));
+        }
+        let mut preview = preview_of(&nodes);
+        preview["skipped"] = (all - nodes.len()).into();
+        if !plan.review(&preview, tell, warn)? {
+            return Ok(());
+        }
+        let switch = async |node: &Node| self.switch(&node.name, plan.action).await;
+        pace.run(&nodes, switch, tell).await
+    }
+}
