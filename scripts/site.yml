@@ -39,6 +39,7 @@ nav:
           - how-to/planned-shutdown.md
           - how-to/power-outage.md
           - how-to/emergency-stop.md
+          - how-to/rotate-bmc-passwords.md
       - Connect services:
           - how-to/nova.md
           - how-to/notifications.md
@@ -116,3 +117,6 @@ nav:
           - adr/0034-keep-console-output-in-the-memory-of-two-conductors.md
           - adr/0035-end-work-early-in-one-function.md
           - adr/0036-store-the-author-of-a-value.md
+          - adr/0040-ask-another-conductor-before-a-power-fault.md
+          - adr/0041-keep-the-previous-bmc-password.md
+          - adr/0042-one-budget-of-refused-logins-per-bmc.md

@@ -11,6 +11,7 @@ mod held_writes;
 pub mod node;
 pub mod notifier;
 mod power_reports;
+mod probe;
 mod router;
 pub mod shared;
 mod start;

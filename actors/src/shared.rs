@@ -16,6 +16,7 @@ use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
 use baton_model::port::node::{EndedWork, NodeGateway};
+use baton_model::port::peer::Peers;
 use baton_model::state::StateView;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -154,6 +155,7 @@ pub struct Shared {
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     agents: OnceLock<Arc<dyn Agents>>,
     pub(crate) consoles: OnceLock<Arc<Consoles>>,
+    pub(crate) peers: OnceLock<Arc<dyn Peers>>,
     ended: OnceLock<Sender<EndedWork>>,
 }
 
@@ -194,6 +196,7 @@ impl Shared {
             gateway: OnceLock::new(),
             agents: OnceLock::new(),
             consoles: OnceLock::new(),
+            peers: OnceLock::new(),
             ended: OnceLock::new(),
         }
     }

@@ -8,6 +8,7 @@ use crate::console::{Consoles, Copies};
 use crate::feed::ChangeFeed;
 use crate::notifier::{ConfigureOutbox, IsIdle, NotifierActor, NotifierView};
 use crate::power_reports::PowerReporter;
+use crate::probe;
 use crate::router::Router;
 use crate::shared::{Lease, Shared};
 use crate::sync_pool::{Configure, SyncPoolActor};
@@ -215,6 +216,7 @@ impl Conductor {
         );
         let router = Arc::new(router);
         shared.set_gateway(router.clone());
+        shared.peers.get_or_init(|| peers.clone());
         let copies = consoles.map_or_else(Weak::new, |options| {
             let copies = Arc::new(Copies::new(&options, me, state.clone(), peers.clone()));
             let (lease, host) = (shared.lease.clone(), shared.host.clone());
@@ -256,6 +258,7 @@ impl Conductor {
         .open(&vitals);
         peers.answer_with(Arc::new(Answers {
             nodes: registry.clone(),
+            shared: Arc::downgrade(&shared),
             power: Arc::downgrade(&power),
             copies,
         }));
@@ -370,6 +373,7 @@ impl Conductor {
 /// Answers the other conductors. The cluster member keeps it, so it must not keep the cluster member.
 struct Answers {
     nodes: Arc<Registry>,
+    shared: Weak<Shared>,
     power: Weak<PowerReporter>,
     copies: Weak<Copies>,
 }
@@ -385,6 +389,13 @@ impl PeerAnswers for Answers {
         if !self.nodes.knows(node, seen) {
             // Whoever asks tries again in a moment.
             return Box::pin(std::future::ready(Err(NodeError::NotOwner(None))));
+        }
+        if let NodeRequest::Probe(is_urgent) = request {
+            return Box::pin(async move {
+                let shared = self.shared.upgrade().ok_or(NodeError::NotOwner(None))?;
+                let reach = probe::run(&shared, node, is_urgent).await;
+                Ok(NodeAnswer::Probed(reach.unwrap_or_default()))
+            });
         }
         if let NodeRequest::Console(ConsoleRequest::Copy(request)) = request {
             let answer = self

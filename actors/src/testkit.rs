@@ -16,7 +16,7 @@ use baton_model::port::vital::Vitals;
 use baton_model::state::StateView;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -67,6 +67,8 @@ impl Entropy for TestEnv {
 pub struct TestCluster {
     /// The state that all conductors of the test share.
     pub state: StateView,
+    /// Dates the entries. Without it, their index does.
+    pub env: OnceLock<Env>,
     index: Mutex<u64>,
     sinks: Mutex<Vec<Arc<dyn ChangeSink>>>,
     down: AtomicBool,
@@ -157,7 +159,10 @@ impl TestCluster {
         let at = LogIndex(*index);
         let proposal = Proposal {
             id,
-            at: WallMs(*index),
+            at: self
+                .env
+                .get()
+                .map_or(WallMs(*index), |env| env.clock.wall()),
             command,
         };
         let applied = apply(&mut self.state.write(), at, proposal);
@@ -249,6 +254,9 @@ pub struct TestMachine {
     pub password: Option<Box<str>>,
     /// Logins that it refused.
     pub refused: u64,
+    in_a_row: u64,
+    /// The most logins that it refused in a row.
+    pub most_in_a_row: u64,
     /// Every power command that it got.
     pub acted: Vec<PowerAction>,
     /// Power commands that came in a session that had ended, and had no effect.
@@ -268,6 +276,8 @@ impl Default for TestMachine {
             keeps_sessions: false,
             password: None,
             refused: 0,
+            in_a_row: 0,
+            most_in_a_row: 0,
             acted: Vec::new(),
             fenced_off: Vec::new(),
             reads: 0,
@@ -370,6 +380,8 @@ impl TestBmc {
                 .as_deref()
                 .is_some_and(|wanted| wanted != given);
             machine.refused += u64::from(refuses);
+            machine.in_a_row = if refuses { machine.in_a_row + 1 } else { 0 };
+            machine.most_in_a_row = machine.most_in_a_row.max(machine.in_a_row);
             refuses
         });
         if refuses {

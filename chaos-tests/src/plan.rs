@@ -25,6 +25,12 @@ pub enum BadDay {
     LongOutage,
     /// The cluster is restored from a backup in which running machines are free.
     Restore,
+    /// One conductor reaches no BMC for a while.
+    BrokenRoute,
+    /// No conductor reaches any BMC for a while.
+    DeadRack,
+    /// All BMC passwords change: half of them in baton first, half of them on the BMC first.
+    Rotation,
 }
 
 /// What a run is made of.

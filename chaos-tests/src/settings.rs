@@ -33,6 +33,9 @@ const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);
 /// With fast track, an agent is used again if it has called within this time.
 const FAST_TRACK_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// For how long a refused login counts: a fifth of the default.
+const LOGIN_WINDOW: Duration = Duration::from_secs(180);
+
 /// The settings of the conductor of `host`.
 #[must_use]
 pub fn conductor(name: &str, host: Host, plant: Plant, fast_track: bool) -> Settings {
@@ -70,6 +73,7 @@ fn nodes(plant: Plant, fast_track: bool) -> Knobs {
         change_timeout: Duration::from_secs(12),
         soft_timeout: Duration::from_secs(15),
         lock_wait: Duration::from_secs(3),
+        login_window: LOGIN_WINDOW,
         notify: true,
         fast_track: fast_track.then_some(FAST_TRACK_TIMEOUT),
         ..Knobs::default()
@@ -89,6 +93,7 @@ fn pool() -> PoolSettings {
         probe_backoff_min: Duration::from_secs(1),
         probe_backoff_max: Duration::from_secs(4),
         user_probe_interval: Duration::from_secs(1),
+        auth_backoff: LOGIN_WINDOW,
         ..PoolSettings::default()
     }
     .clamped()

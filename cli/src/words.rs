@@ -153,6 +153,14 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
             line(name, text.to_owned());
         }
     }
+    if node["previous_password"]["in_use"] == true {
+        let text = "with the previous password; the BMC refuses the one in driver_info";
+        line("login", text.to_owned());
+    }
+    for host in node["unreachable_from"].as_array().into_iter().flatten() {
+        let host = host.as_str().unwrap_or_default();
+        line("route", format!("conductor {host} cannot reach the BMC"));
+    }
     if let Some(user) = node["login_refused"]["username"].as_str() {
         line(
             "login",

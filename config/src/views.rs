@@ -78,6 +78,7 @@ impl Config {
                 .then_some(sensors.interval),
             sensors_of_undeployed: sensors.enable_for_undeployed_nodes,
             recovery_interval: conductor.power_failure_recovery_interval,
+            login_window: self.sync_pool.auth_breaker_open,
             change_timeout: conductor.power_state_change_timeout,
             soft_timeout: conductor.soft_power_off_timeout,
             lock_wait: conductor.node_lock_wait,

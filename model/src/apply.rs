@@ -80,6 +80,7 @@ mod bios_registry;
 mod conductors;
 mod corrections;
 mod events;
+mod logins;
 
 struct Entry<'a> {
     state: &'a mut ClusterState,
@@ -584,6 +585,14 @@ impl Entry<'_> {
                 record.enqueue(queued);
             }
             NodeChange::Queue(None) => record.cancel_queued(),
+            NodeChange::Logins(report) => logins::report(record, *report, self.position.index),
+            NodeChange::Detour(detour) => record.detour = Some(detour),
+            NodeChange::ReleaseIntent(intent) => {
+                if let Some(intent) = held_by(record, session, intent) {
+                    // No life of a conductor has this number.
+                    intent.incarnation = Incarnation(0);
+                }
+            }
             NodeChange::UsesJobs => {}
             NodeChange::Fenced => record.unfenced = None,
             NodeChange::Asked { id, alone } => {
@@ -623,6 +632,9 @@ impl Entry<'_> {
         }
         if let Some(old) = old {
             record.revision = record.revision.next();
+            if self.state.level() >= crate::node::logins::LEVEL {
+                logins::follow_edit(old, &mut record, self.position.index, self.at);
+            }
             record.update_hold(old);
             record.update_queued(old);
             if old.login_refused.is_some() && record.login_refused.is_none() {

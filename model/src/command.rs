@@ -14,9 +14,11 @@ use crate::json::Json;
 use crate::level::NEXT;
 use crate::level::Since;
 use crate::machine::{BiosRegistry, BootMode, FoundPort, LogAlarm};
+use crate::node::detour::Detour;
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::held::Held;
 use crate::node::intent::{BmcWrite, Intent, IntentKind};
+use crate::node::logins::LoginReport;
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::queued::Queued;
@@ -380,6 +382,15 @@ pub enum NodeChange {
     /// Queue a power change in place of the queued one, or cancel that.
     #[serde(serialize_with = "Since::<3>::variant")]
     Queue(Option<Queued>),
+    /// The BMC has accepted or refused a password.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Logins(Box<LoginReport>),
+    /// Replace the conductors that cannot reach the BMC. That may give the node another owner.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Detour(Box<Detour>),
+    /// Leave this intent to the owner of the node, which claims it as if the proposer had failed.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    ReleaseIntent(IntentId),
 }
 
 impl Unfinished {

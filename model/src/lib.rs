@@ -21,6 +21,7 @@ pub mod inspection;
 pub mod inspection_rules;
 pub mod json;
 pub mod level;
+pub mod login;
 pub mod machine;
 pub mod mask;
 pub mod node;

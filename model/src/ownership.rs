@@ -2,7 +2,7 @@
 //!
 //! Rendezvous hashing (Thaler and Ravishankar, 1998) over the conductors that are up and serve the node's group: when a
 //! conductor goes, only its nodes move, evenly to all others; when one comes, it takes only its share. A pin wins while
-//! its conductor is up.
+//! its conductor is up. A conductor that cannot reach the BMC of a node is its last choice (ADR 40).
 //!
 //! Racks need no weights: each conductor has the same share wherever it stands, so a rack's share is that of its
 //! conductors, and when all of them go at once, each of their nodes goes to its next best conductor, evenly spread over those
@@ -78,23 +78,54 @@ fn best<'a>(
     conductors: impl Iterator<Item = (&'a ConductorId, &'a ConductorRecord)> + Clone,
     node: &NodeRecord,
 ) -> Option<(ConductorId, OwnedBy)> {
-    let serves = |record: &ConductorRecord| {
-        record.status == ConductorStatus::Up && record.group == node.conductor_group
-    };
     if let Some(host) = &node.pin {
         // At most one conductor of a name is up.
         let pinned = conductors
             .clone()
-            .find(|(_, record)| record.host == *host && serves(record));
+            .find(|(_, record)| record.host == *host && serves(record, node));
         if let Some((id, _)) = pinned {
             return Some((*id, OwnedBy::Pin));
         }
     }
     conductors
-        .filter(|(_, record)| serves(record))
-        .map(|(id, _)| *id)
-        .max_by_key(|id| (weight(node.id, *id), *id))
-        .map(|id| (id, OwnedBy::Hash))
+        .filter(|(_, record)| serves(record, node))
+        .map(|(id, record)| rank(node, *id, record))
+        .max()
+        .map(|(.., id)| (id, OwnedBy::Hash))
+}
+
+/// The conductors besides `me` that could own the node, in the order in which they would get it.
+#[must_use]
+pub fn others(conductors: &Conductors, node: &NodeRecord, me: ConductorId) -> Vec<ConductorId> {
+    let mut ranks: Vec<_> = conductors
+        .iter()
+        .filter(|(id, record)| **id != me && serves(record, node))
+        .map(|(id, record)| rank(node, *id, record))
+        .collect();
+    ranks.sort_unstable();
+    ranks.into_iter().rev().map(|(.., id)| id).collect()
+}
+
+/// The conductors that could own the node but cannot reach its BMC, and since when.
+pub fn without_route<'a>(
+    conductors: &'a Conductors,
+    node: &'a NodeRecord,
+) -> impl Iterator<Item = (&'a str, WallMs)> {
+    let avoided = node.detour.iter().flat_map(|detour| &detour.avoided);
+    avoided
+        .filter(|(host, _)| {
+            let mut records = conductors.values();
+            records.any(|record| record.host == *host && serves(record, node))
+        })
+        .map(|(host, since)| (&**host, *since))
+}
+
+fn serves(record: &ConductorRecord, node: &NodeRecord) -> bool {
+    record.status == ConductorStatus::Up && record.group == node.conductor_group
+}
+
+fn rank(node: &NodeRecord, id: ConductorId, record: &ConductorRecord) -> (bool, u64, ConductorId) {
+    (!node.avoids(&record.host), weight(node.id, id), id)
 }
 
 /// The rendezvous weight of a conductor for a node: the finaliser of splitmix64 over uuid and conductor id, which is
@@ -115,6 +146,7 @@ const fn mix(mut z: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node::detour::Detour;
     use uuid::Uuid;
 
     fn conductors(ids: &[u64]) -> Conductors {
@@ -193,6 +225,24 @@ mod tests {
             assert!((1817..2183).contains(&share), "{conductor} got {share}");
         }
         assert!((2270..2730).contains(&taken), "the new one took {taken}");
+    }
+
+    #[test]
+    fn a_conductor_without_a_route_is_the_last_choice_unless_it_is_pinned() {
+        let all = conductors(&[1, 2, 3]);
+        let mut node = node(7);
+        let owner = |all: &Conductors, node: &NodeRecord| owner_of(all, node).expect("up").0;
+        let first = owner(&all, &node);
+        let next = others(&all, &node, first);
+        let host = &all[&first].host;
+        let detour = Detour::default().after_move(host, &all[&next[0]].host, WallMs(5));
+        node.detour = Some(Box::new(detour));
+        assert_eq!(owner(&all, &node), next[0]);
+        assert_eq!(others(&all, &node, next[0]), [next[1], first]);
+        assert!(without_route(&all, &node).eq([(&**host, WallMs(5))]));
+        assert_eq!(owner(&conductors(&[first.0]), &node), first);
+        node.pin = Some(host.clone());
+        assert_eq!(owner(&all, &node), first);
     }
 
     #[test]

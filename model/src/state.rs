@@ -15,7 +15,7 @@ use crate::object::{Kind, Object, Objects};
 pub use crate::outbox::OutboxEvent;
 use crate::ownership::owner_of;
 pub use crate::ownership::{ConductorRecord, ConductorStatus, Conductors};
-use crate::pool::MachineKey;
+use crate::pool::{BlockPrefix, BmcKey, Endpoint, MachineKey};
 use power_index::PowerIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,6 +131,8 @@ pub struct ClusterState {
     untold: BTreeSet<Uuid>,
     by_state: BTreeMap<ProvisionState, u64>,
     by_machine: BTreeSet<(MachineKey, NodeId)>,
+    /// The nodes that have refused logins or a previous password.
+    by_logins: BTreeSet<(BmcKey, NodeId)>,
     /// Parent and child.
     by_parent: BTreeSet<(NodeId, NodeId)>,
     power: PowerIndex,
@@ -187,6 +189,14 @@ impl ClusterState {
                 (standing, claimant.serial)
             });
         rightful.filter(|other| other.id != node)
+    }
+
+    /// The nodes of this BMC that have refused logins or a previous password.
+    pub fn with_logins(&self, bmc: BmcKey) -> impl Iterator<Item = &Arc<NodeRecord>> {
+        let (first, last) = ((bmc, NodeId(Uuid::nil())), (bmc, NodeId(Uuid::max())));
+        self.by_logins
+            .range(first..=last)
+            .filter_map(|(_, id)| self.nodes.get(id))
     }
 
     /// The nodes whose `parent_node` this one is.
@@ -459,6 +469,7 @@ impl ClusterState {
         if let Some(parent) = node.parent_node {
             self.by_parent.insert((parent, node.id));
         }
+        self.by_logins.extend(logins_key(&node));
         self.by_serial.insert(node.serial, node.id);
         self.power.insert(&node);
         *self.by_state.entry(node.provision_state).or_default() += 1;
@@ -486,6 +497,9 @@ impl ClusterState {
             }
             if let Some(parent) = old.parent_node {
                 self.by_parent.remove(&(parent, id));
+            }
+            if let Some(key) = logins_key(&old) {
+                self.by_logins.remove(&key);
             }
             self.by_serial.remove(&old.serial);
             self.power.remove(&old);
@@ -559,6 +573,7 @@ fn is_found_alike(old: &NodeRecord, new: &NodeRecord) -> bool {
         && old.name == new.name
         && old.instance_uuid == new.instance_uuid
         && old.parent_node == new.parent_node
+        && old.logins.is_some() == new.logins.is_some()
         && [old, new]
             .iter()
             .all(|node| node.held.is_none() && node.queued.is_none())
@@ -574,6 +589,13 @@ fn is_same_machine(old: &NodeRecord, new: &NodeRecord) -> bool {
 fn machine_of(node: &NodeRecord) -> Option<MachineKey> {
     let target = hardware::bmc_target(node).ok()?;
     MachineKey::of(node.id, &target)
+}
+
+fn logins_key(node: &NodeRecord) -> Option<(BmcKey, NodeId)> {
+    node.logins.as_ref()?;
+    let target = hardware::bmc_target(node).ok()?;
+    let endpoint = Endpoint::of(node.id, &target, BlockPrefix::default());
+    Some((endpoint.bmc, node.id))
 }
 
 /// The state as everybody in a process shares it. Only the state machine writes; readers hold the lock for

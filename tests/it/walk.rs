@@ -95,14 +95,16 @@ impl Walk<'_> {
 
     /// Inspection over Redfish: properties, ports and an inventory, and a failure that says why.
     fn is_inspected(&mut self) {
-        let has_password = |walk: &mut Self, password: &str| {
-            let info = format!("redfish_password={password}");
-            let set = ["node", "set", walk.node, "--driver-info", &info];
+        // With a wrong password alone, baton would go on with the previous one.
+        let has_user = |walk: &mut Self, user: &str| {
+            let user = format!("redfish_username={user}");
+            let mut set = vec!["node", "set", walk.node, "--driver-info", &user];
+            set.extend(["--driver-info", "redfish_password=password"]);
             walk.client.run(&set);
         };
-        has_password(self, "wrong");
+        has_user(self, "nobody");
         self.fails(&["inspect"], "inspect failed", "refused user");
-        has_password(self, "password");
+        has_user(self, "admin");
         let node = self.does(&["inspect"], "manageable");
         assert_eq!(node["properties"]["cpu_arch"], "x86_64");
         assert_eq!(node["properties"]["memory_mb"], 65_536);

@@ -279,7 +279,10 @@ impl ConductorActor {
             (Some(_), Some(actor)) => drop(actor.try_send(Poke)),
             (Some(record), None) => {
                 if !self.is_given_up(node) {
-                    self.start_node(record, first.unwrap_or(FirstRead::WithinInterval), ctx);
+                    // It may have come from a conductor that cannot reach its BMC.
+                    let moved = record.detour.as_ref().map(|_| FirstRead::Soon);
+                    let first = first.or(moved).unwrap_or(FirstRead::WithinInterval);
+                    self.start_node(record, first, ctx);
                 }
             }
             (None, Some(_)) => self.retire(node),

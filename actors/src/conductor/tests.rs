@@ -25,6 +25,7 @@ use tokio::task::LocalSet;
 use uuid::Uuid;
 
 mod life;
+mod passwords;
 mod relatives;
 
 /// How long a session lasts without a renewal.

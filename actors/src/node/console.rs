@@ -8,6 +8,7 @@ use baton_model::driver::console::{ConsoleTarget, GRAPHICAL, IPMI};
 use baton_model::driver::ipmi;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::RequestId;
+use baton_model::login;
 use baton_model::node::edit::Refused;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::pool::MachineKey;
@@ -69,7 +70,8 @@ impl NodeActor {
         if record.login_refused.is_some() {
             return Err("the BMC has refused the login; correct driver_info".to_owned());
         }
-        let target = ConsoleTarget::parse(record, interface).map_err(|error| error.to_string())?;
+        let node = login::with_password(record, self.core.uses_previous_password());
+        let target = ConsoleTarget::parse(&node, interface).map_err(|error| error.to_string())?;
         let state = self.shared.state.read();
         match MachineKey::of(self.id, &target.bmc())
             .and_then(|machine| state.rival(machine, self.id))

@@ -1,13 +1,14 @@
 //! How a node actor carries out what its core decides.
 
 use super::{NodeActor, Place};
+use crate::probe;
 use crate::sync_pool::{Bar, CredentialsChanged, Forget, Submit};
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_model::command::{ActOnNode, Command, Fence};
 use baton_model::driver::{BmcTarget, DriverInfoError};
 use baton_model::env::Mono;
-use baton_model::hardware;
 use baton_model::ids::{Ticket, WallMs};
+use baton_model::login::{self, Attempt};
 use baton_model::machine::{AgentCall, AgentFailure, BmcError, Call};
 use baton_model::node::bios::omit_known_registry;
 use baton_model::node::core::{Effect, Input, Note, ReadError};
@@ -55,6 +56,17 @@ impl NodeActor {
                 call,
                 priority,
             } => self.submit(ticket, call, priority, ctx),
+            Effect::Probe {
+                ticket,
+                prober,
+                is_urgent,
+            } => {
+                let (shared, node) = (self.shared.clone(), self.id);
+                let probed = async move { probe::ask(&shared, node, prober, is_urgent).await };
+                ctx.spawn(probed.into_actor(self).map(move |probed, actor, ctx| {
+                    actor.step(Input::Probed { ticket, probed }, ctx);
+                }));
+            }
             Effect::SwitchRelatives {
                 ticket,
                 whom,
@@ -127,8 +139,12 @@ impl NodeActor {
 
     fn place(&mut self) -> Result<Place, DriverInfoError> {
         let (record, prefix) = (self.core.record(), self.shared.prefix);
+        let is_previous = self.core.uses_previous_password();
+        self.place
+            .take_if(|place| matches!(place, Ok(place) if place.is_previous != is_previous));
         let find = || {
-            hardware::bmc_target(record).map(|target| Place {
+            login::target(record, is_previous).map(|target| Place {
+                is_previous,
                 endpoint: Endpoint::of(record.id, &target, prefix),
                 machine: MachineKey::of(record.id, &target),
                 target,
@@ -192,6 +208,19 @@ impl NodeActor {
             && let Some(error) = self.trespass(&place)
         {
             self.answer_later(ticket, ReadError::Bmc(error), ctx);
+            return;
+        }
+        let attempt = Attempt {
+            node: self.core.record(),
+            call: &call,
+            bmc: place.endpoint.bmc,
+            target: &place.target,
+            now: self.shared.env.clock.wall(),
+            window: self.shared.knobs().login_window,
+        };
+        let admitted = attempt.admit(&self.shared.state.read());
+        if let Err(error) = admitted {
+            self.answer_later(ticket, error, ctx);
             return;
         }
         let Place {
@@ -425,6 +454,24 @@ impl NodeActor {
                     %session,
                     "could not close the BMC session of the former conductor; waited until its commands had timed out"
                 );
+            }
+            Note::RouteBroken { reached_by } => {
+                tracing::warn!(
+                    event = "bmc_route_broken", %node, reached_by = &**reached_by,
+                    "this conductor cannot reach the BMC and another one can; the node moves unless it is pinned"
+                );
+            }
+            Note::RouteRepaired { host } => {
+                tracing::info!(
+                    event = "bmc_route_repaired", %node, conductor = &**host,
+                    "the conductor reaches the BMC again"
+                );
+            }
+            Note::UsesPreviousPassword => {
+                tracing::warn!(%node, "the BMC refused the new password; using the previous one");
+            }
+            Note::NewPasswordWorks => {
+                tracing::info!(%node, "the BMC accepted the new password; deleting the previous one");
             }
             Note::LateAnswer { ticket } => {
                 tracing::debug!(%node, %ticket, "ignored a late response")

@@ -59,6 +59,8 @@ struct Place {
     target: BmcTarget,
     endpoint: Endpoint,
     machine: Option<MachineKey>,
+    /// Whether `target` has the previous password.
+    is_previous: bool,
 }
 
 impl NodeActor {

@@ -9,7 +9,7 @@ use baton_model::port::machine::Machines;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// How far beyond its budget a call may run before it is given up. The port promises to end within the budget; this
 /// only keeps a broken promise from holding a place for ever.
@@ -76,7 +76,13 @@ impl Flight {
             landing.land(Err(PoolRefusal::LeaseOver { operation }.into()));
             return;
         }
-        match tokio::time::timeout(self.budget + OVERTIME, self.call()).await {
+        let mut call = std::pin::pin!(self.call());
+        let mut ended = timeout(self.budget, &mut call).await;
+        if ended.is_err() {
+            // It counts from now: after a pause of the process, the client's own timers are due too.
+            ended = timeout(OVERTIME, call).await;
+        }
+        match ended {
             Ok(result) => landing.land(result.map_err(Failure::Bmc)),
             // The landing reports it as lost.
             Err(_) => {
@@ -90,6 +96,18 @@ impl Flight {
         let call = &self.job.call;
         if planted("no-fence") && matches!(call, Call::EndSession(_)) {
             return Ok(Answer::Done);
+        }
+        if *call == Call::LogIn {
+            let started = Instant::now();
+            // A session that cannot be closed is given up all the same.
+            timeout(self.budget / 2, self.machines.forget(&self.target))
+                .await
+                .ok();
+            let budget = self.budget.saturating_sub(started.elapsed());
+            return self
+                .machines
+                .call(&self.target, &Call::ReadPower, budget)
+                .await;
         }
         let result = self.machines.call(&self.target, call, self.budget).await;
         if let Ok(Answer::Power(read)) = &result

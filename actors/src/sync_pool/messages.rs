@@ -7,6 +7,7 @@ use baton_model::ids::{LogIndex, NodeId};
 use baton_model::machine::BmcError;
 use baton_model::node::record::NodeRecord;
 use baton_model::pool::{BlockPrefix, BmcKey, Endpoint, Job, PoolSettings, PoolStats, Report};
+use tokio::sync::oneshot;
 
 // --- Submit -------------------------------------------------------------------------------------
 
@@ -27,6 +28,20 @@ pub struct Submit {
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct BmcReport(pub Report);
+
+// --- Probe --------------------------------------------------------------------------------------
+
+/// Like [`Submit`], for a node that has no actor here.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub struct Probe {
+    /// What to do, for whom, until when.
+    pub job: Job,
+    /// How to reach the BMC.
+    pub target: BmcTarget,
+    /// Who gets the report.
+    pub reply_to: oneshot::Sender<Report>,
+}
 
 // --- Forget -------------------------------------------------------------------------------------
 
@@ -86,11 +101,7 @@ impl Bar {
         Some(Self {
             node: record.id,
             endpoint: Endpoint::of(record.id, &target, prefix),
-            refusal: BmcError::Refused {
-                bmc: refused.bmc.clone(),
-                username: refused.username.clone(),
-                reason: refused.reason.clone(),
-            },
+            refusal: BmcError::from(&**refused),
             reason: record.login_reason,
         })
     }

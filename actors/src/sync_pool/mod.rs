@@ -11,7 +11,9 @@
 mod flight;
 mod messages;
 
-pub use messages::{Bar, BmcReport, Configure, CredentialsChanged, Forget, GetStats, Submit};
+pub use messages::{
+    Bar, BmcReport, Configure, CredentialsChanged, Forget, GetStats, Probe, Submit,
+};
 
 use crate::vital;
 use actix::{
@@ -32,7 +34,7 @@ use futures_util::stream;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// Messages that may wait for the pool. A third of 100,000 node actors may wake in the same instant after a long pause
 /// of the process and all fit; the rest are told to come back. 5 MiB when full.
@@ -45,7 +47,13 @@ const FORGET_BUDGET: Duration = Duration::from_secs(5);
 /// What the pool keeps with each job.
 struct Payload {
     target: BmcTarget,
-    reply_to: Recipient<BmcReport>,
+    reply_to: ReplyTo,
+}
+
+/// Who gets the report of a job.
+enum ReplyTo {
+    Actor(Recipient<BmcReport>),
+    Probe(oneshot::Sender<Report>),
 }
 
 /// Decides when a BMC is asked, and has it asked.
@@ -114,7 +122,7 @@ impl SyncPoolActor {
                         rtt: None,
                         outcome: Err(Failure::Refused(refusal)),
                     };
-                    tell(&payload.reply_to, report);
+                    tell(payload.reply_to, report);
                 }
             }
         }
@@ -174,7 +182,7 @@ impl SyncPoolActor {
             rtt: was_made.then_some(rtt),
             outcome,
         };
-        tell(&ended.payload.reply_to, report);
+        tell(ended.payload.reply_to, report);
     }
 
     /// Ends the warm session with a BMC, in the background.
@@ -193,9 +201,12 @@ impl SyncPoolActor {
     }
 }
 
-fn tell(asker: &Recipient<BmcReport>, report: Report) {
-    // A closed mailbox is an actor that is gone: its successor asks again.
-    drop(asker.try_send(BmcReport(report)));
+fn tell(reply_to: ReplyTo, report: Report) {
+    // Whoever is gone has a successor, which asks again.
+    match reply_to {
+        ReplyTo::Actor(actor) => drop(actor.try_send(BmcReport(report))),
+        ReplyTo::Probe(sender) => drop(sender.send(report)),
+    }
 }
 
 impl Actor for SyncPoolActor {
@@ -231,9 +242,26 @@ impl Handler<Submit> for SyncPoolActor {
             target,
             reply_to,
         } = message;
+        let reply_to = ReplyTo::Actor(reply_to);
         let payload = Payload { target, reply_to };
         self.core
             .submit(self.env.clock.now(), job, payload, &mut self.effects);
+        self.settle(ctx);
+    }
+}
+
+// --- Probe --------------------------------------------------------------------------------------
+
+impl Handler<Probe> for SyncPoolActor {
+    type Result = ();
+
+    fn handle(&mut self, probe: Probe, ctx: &mut Context<Self>) {
+        let payload = Payload {
+            target: probe.target,
+            reply_to: ReplyTo::Probe(probe.reply_to),
+        };
+        self.core
+            .submit(self.env.clock.now(), probe.job, payload, &mut self.effects);
         self.settle(ctx);
     }
 }

@@ -12,6 +12,7 @@ use axum::extract::State;
 use baton_model::ids::WallMs;
 use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
+use baton_model::ownership::without_route;
 use baton_model::state::ConductorStatus;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -261,9 +262,17 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
     problems.extend(hold(&admin, now));
     let mut found: BTreeMap<_, Group> = BTreeMap::new();
     let (mut unowned, mut overdue) = (Group::default(), Group::default());
+    let (mut unreachable, mut previous) = (BTreeMap::<String, Group>::new(), Group::default());
     each_node(&admin.ports.state, |state, node| {
         if state.owner(node).is_none() {
             unowned.add(node, None);
+        }
+        for (host, since) in without_route(state.conductors(), node) {
+            let group = unreachable.entry(host.to_owned()).or_default();
+            group.add(node, Some(since));
+        }
+        if let Some(since) = node.relies_on_previous_password() {
+            previous.add(node, Some(since));
         }
         if let Some(intent) = &node.intent {
             let age_ms = now.0.saturating_sub(intent.since.0);
@@ -284,6 +293,16 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
         let what = "node without a conductor".to_owned();
         let help = "Start a conductor in their conductor group.";
         problems.push(unowned.problem(what, Some("conductor=none".to_owned()), help));
+    }
+    for (host, group) in unreachable {
+        let what = format!("BMC not reachable from conductor {host}, but from another one");
+        let help = "Check the routes and the firewall of this conductor. Others manage these nodes, unless they are pinned. They return some minutes after the repair.";
+        problems.push(group.problem(what, None, help));
+    }
+    if previous.count > 0 {
+        let what = "managed with the previous password of the BMC".to_owned();
+        let help = "The BMC refuses the password in driver_info. Change it on the BMC, or correct driver_info.";
+        problems.push(previous.problem(what, None, help));
     }
     if overdue.count > 0 {
         let what = "lock beyond its time limit".to_owned();

@@ -9,7 +9,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use baton_model::machine::{Answer, Call, Health};
 use baton_model::node::record::NodeRecord;
-use baton_model::ownership::{OwnedBy, owner_of};
+use baton_model::ownership::{OwnedBy, owner_of, without_route};
 use baton_model::port::node::{NodeAnswer, NodeLive, NodeRequest};
 use baton_model::state::ClusterState;
 use serde::Deserialize;
@@ -63,6 +63,7 @@ pub(super) async fn show(
             NodeAnswer::Accepted
             | NodeAnswer::Done
             | NodeAnswer::Machine(_)
+            | NodeAnswer::Probed(_)
             | NodeAnswer::Console(_),
         ) => (None, Some("no response".to_owned())),
         Err(error) => (None, Some(error.to_string())),
@@ -101,6 +102,10 @@ pub(super) async fn show(
         "login_refused": node.login_refused.as_ref().map(|refused| {
             json!({"bmc": refused.bmc, "username": refused.username, "reason": refused.reason})
         }),
+        "previous_password": node.previous_password().map(|previous| {
+            json!({"since": time(previous.since), "in_use": node.relies_on_previous_password().is_some()})
+        }),
+        "unreachable_from": Vec::from_iter(without_route(state.conductors(), &node).map(|(host, _)| host)),
         "unfenced_session": node.unfenced.as_ref().map(|write| write.session.to_string()),
         "lock": node.intent.as_ref().map(|intent| lock(&state, &node, intent, now)),
         "compute": node.instance_uuid.map(|instance| super::compute::told(&state, instance)),

@@ -107,6 +107,7 @@ fn of_nodes(routes: Routes) -> Routes {
         "conductor": "text?", "conductor_why": "text?", "(owner)": "text?", "(owned_by)": "text?",
         "pin": "text?", "epoch": "int", "revision": "int", "acted": {"?": "", "host": "text", "incarnation": "int"},
         "login_refused": {"?": "", "bmc": "text", "username": "text", "reason": "text"},
+        "previous_password": {"?": "", "since": "text?", "in_use": "flag"}, "unreachable_from": ["text"],
         "unfenced_session": "text?", "lock": held, "compute": compute, "live": live,
         "live_unknown_because": "text?", "rack": "text", "held": held_node(), "queued": "text?",
     });

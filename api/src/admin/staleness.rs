@@ -165,6 +165,7 @@ async fn live(admin: &Admin, row: &StaleNode) -> Option<NodeLive> {
                 NodeAnswer::Accepted
                 | NodeAnswer::Done
                 | NodeAnswer::Machine(_)
+                | NodeAnswer::Probed(_)
                 | NodeAnswer::Console(_),
             )
             | Err(_),

@@ -228,9 +228,10 @@ impl Cluster {
     ) -> Result<(), ApiError> {
         match self.request(call, node, work).await? {
             NodeAnswer::Accepted | NodeAnswer::Done => Ok(()),
-            NodeAnswer::Live(_) | NodeAnswer::Machine(_) | NodeAnswer::Console(_) => {
-                Err(ApiError::unexpected_reply())
-            }
+            NodeAnswer::Live(_)
+            | NodeAnswer::Machine(_)
+            | NodeAnswer::Probed(_)
+            | NodeAnswer::Console(_) => Err(ApiError::unexpected_reply()),
         }
     }
 
@@ -268,6 +269,7 @@ impl Cluster {
             NodeAnswer::Accepted
             | NodeAnswer::Done
             | NodeAnswer::Live(_)
+            | NodeAnswer::Probed(_)
             | NodeAnswer::Console(_) => Err(ApiError::unexpected_reply()),
         }
     }

@@ -5,6 +5,7 @@ mod agents;
 mod auth;
 mod bad_input;
 mod baselines;
+mod bmc_trouble;
 mod bulk;
 mod clients;
 mod compute;

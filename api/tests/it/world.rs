@@ -281,7 +281,7 @@ impl NodeGateway for Owner {
                 NodeRequest::Console(ConsoleRequest::Viewer) => Ok(NodeAnswer::Console(
                     ConsoleAnswer::Viewer(Ok("https://bmc/".into())),
                 )),
-                NodeRequest::Console(_) => Err(NodeError::NotOwner(None)),
+                NodeRequest::Console(_) | NodeRequest::Probe(_) => Err(NodeError::NotOwner(None)),
                 NodeRequest::Inspect => Ok(NodeAnswer::Live(NodeLive {
                     confirmed_at: Some(WallMs(1_700_000_000_000)),
                     confirmed_age_ms: Some(1500),

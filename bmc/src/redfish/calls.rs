@@ -63,7 +63,7 @@ impl Conversation<'_> {
 
     async fn make(&mut self, call: &Call) -> Result<Answer, BmcError> {
         match call {
-            Call::ReadPower => self.power().await,
+            Call::ReadPower | Call::LogIn => self.power().await,
             Call::Identify => self.identify().await.map(Answer::Identity),
             Call::ReadBoot => self.read_boot().await.map(Answer::Boot),
             Call::ReadFirmware => self.read_findings().await.map(Answer::Firmware),

@@ -51,6 +51,8 @@ pub(super) struct Conversation<'a> {
     pub(super) is_patient: bool,
     /// The BMC has no session for us just now, and basic may stand in for this one turn.
     pub(super) basic_this_turn: bool,
+    /// The BMC has refused a session in this turn.
+    pub(super) was_session_refused: bool,
     /// The version that the next `PATCH` is meant for.
     pub(super) if_match: Option<HeaderValue>,
     /// The BMC has accepted our credentials in this turn.
@@ -181,7 +183,11 @@ impl Conversation<'_> {
                     }
                     self.link.basic_works = false;
                     if self.link.login == Login::Basic {
-                        self.link.login = Login::Unknown;
+                        // With a session service, the next attempt is one failed login instead of two.
+                        self.link.login = match self.link.sessions {
+                            Some(_) if self.was_session_refused => Login::Session,
+                            _ => Login::Unknown,
+                        };
                     }
                     return Err(self.refused(&answer));
                 }

@@ -101,6 +101,7 @@ struct Shared {
     connect_timeout: Period,
     tls: TlsConfigs,
     pool: Pool,
+    had_session: session::Accounts,
     counters: Counters,
     /// Logouts in the background; [`RedfishClient::close`] waits for them.
     logouts: TaskTracker,
@@ -146,6 +147,7 @@ impl RedfishClient {
                 connect_timeout: Period::new(config.connect_timeout),
                 tls: TlsConfigs::new(config.verify_ca, config.tls_minimum),
                 pool: Pool::new(limits, config.connection_idle),
+                had_session: session::Accounts::default(),
                 counters: Counters::default(),
                 logouts: TaskTracker::new(),
                 logout_permits: Arc::new(Semaphore::new(LOGOUTS_MAX)),
@@ -305,6 +307,7 @@ impl<'a> Turn<'a> {
             turn: self,
             is_patient: self.is_patient,
             basic_this_turn: false,
+            was_session_refused: false,
             if_match: None,
             is_known: false,
             body_max: exchange::BODY_BYTES_MAX,

@@ -10,11 +10,14 @@ use super::pool::{Login, RedfishSession};
 use crate::vendor::Vendor;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use baton_model::driver::redfish::RedfishAuth;
+use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
 use baton_model::machine::BmcError;
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION};
 use hyper::{Method, StatusCode, Uri};
+use std::collections::HashSet;
+use std::hash::BuildHasher as _;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -24,6 +27,33 @@ const SESSIONS_SEGMENT: &str = "/Sessions/";
 /// An older session makes place for a new one: iDRAC 9 with old firmware stops to answer on sessions that are kept for weeks
 /// (check_redfish issue 166).
 const SESSION_AGE_MAX: Duration = Duration::from_hours(24);
+
+/// The accounts that have had a session. Unlike a link, this outlasts a change of the password.
+#[derive(Default)]
+pub(super) struct Accounts(Mutex<HashSet<u64>>);
+
+impl Accounts {
+    /// Ten times the nodes of the largest cluster, in 18 MiB at most. Then it starts anew.
+    const MAX: usize = 1 << 20;
+
+    fn key(known: &HashSet<u64>, target: &RedfishTarget) -> u64 {
+        known.hasher().hash_one((&target.origin, &target.username))
+    }
+
+    fn contains(&self, target: &RedfishTarget) -> bool {
+        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        known.contains(&Self::key(&known, target))
+    }
+
+    fn insert(&self, target: &RedfishTarget) {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.len() >= Self::MAX {
+            known.clear();
+        }
+        let key = Self::key(&known, target);
+        known.insert(key);
+    }
+}
 
 impl Conversation<'_> {
     /// The header for the next request; logs in if there is no session yet.
@@ -72,6 +102,7 @@ impl Conversation<'_> {
     /// Opens a session, or settles on basic where `auto` allows it.
     async fn log_in(&mut self) -> Result<(), BmcError> {
         let may_fall_back = self.auth() == RedfishAuth::Auto && self.link.login != Login::Session;
+        let has_had_session = self.shared.had_session.contains(self.target);
         let sessions = self.sessions_path().await?;
         let body = serde_json::json!({
             "UserName": self.target.username.as_deref().unwrap_or_default(),
@@ -93,6 +124,7 @@ impl Conversation<'_> {
                 Counters::add(&self.shared.counters.logins);
                 self.link.session = Some(session);
                 self.link.login = Login::Session;
+                self.shared.had_session.insert(self.target);
                 self.is_known = true;
                 Ok(())
             }
@@ -102,7 +134,10 @@ impl Conversation<'_> {
                 Ok(())
             }
             Err(busy @ BmcError::Busy { .. }) => Err(busy),
-            Err(_) if may_fall_back => {
+            // Basic authentication would be a second failed login, and BMCs lock accounts after three.
+            Err(refused @ BmcError::Refused { .. }) if has_had_session => Err(refused),
+            Err(error) if may_fall_back => {
+                self.was_session_refused = matches!(error, BmcError::Refused { .. });
                 // What broke may be mended; what was refused stays so.
                 if answer.status.is_server_error() {
                     self.basic_this_turn = true;

@@ -5,6 +5,8 @@
 
 mod power;
 mod restore;
+mod rotation;
+mod route;
 mod script;
 
 use crate::plan::{BadDay, Plan};
@@ -23,5 +25,8 @@ pub(crate) fn run(world: &mut World, plan: Plan, day: BadDay) -> Result<(), Stri
         BadDay::ShortOutage => power::short_outage(script),
         BadDay::LongOutage => power::long_outage(script),
         BadDay::Restore => restore::run(script),
+        BadDay::BrokenRoute => route::broken_route(script),
+        BadDay::DeadRack => route::dead_rack(script),
+        BadDay::Rotation => rotation::run(script),
     }
 }

@@ -59,6 +59,16 @@ impl<'a> Script<'a> {
         }
     }
 
+    /// Lets time pass in which nothing may be written to the log.
+    pub(super) fn pass_without_writes(&mut self, span_ms: u64) -> Result<(), String> {
+        let before = self.world.oracle().last_index();
+        self.pass(span_ms);
+        match self.world.oracle().last_index() - before {
+            0 => Ok(()),
+            written => Err(format!("{written} entries in {span_ms} idle ms")),
+        }
+    }
+
     fn kill_or_restart(&mut self) {
         let now = self.world.now();
         if now < self.next_at {
@@ -145,6 +155,13 @@ impl<'a> Script<'a> {
                 .is_some_and(|one| fits(&one))
         };
         self.every(1, 0).into_iter().filter(fits).collect()
+    }
+
+    /// The nodes of which any record has fitted.
+    pub(super) fn ever(&self, fits: impl Fn(&NodeRecord) -> bool) -> Nodes {
+        let versions = self.world.oracle().nodes().into_values().flatten();
+        let records = versions.filter_map(|version| version.record);
+        records.filter(|one| fits(one)).map(|one| one.id).collect()
     }
 
     /// The nodes whose machines are not off.

@@ -1,6 +1,6 @@
 //! One machine: the one of `baton-bmc-sim`, the ledger of who commanded it, and the sessions of its BMC.
 
-use super::Asker;
+use super::{Account, Asker};
 use crate::rng::Rng;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
@@ -44,6 +44,10 @@ pub struct Machine {
     /// Every command, in the order of arrival.
     pub ledger: Vec<Received>,
     pub(super) health: Option<Health>,
+    /// The account of its BMC.
+    pub account: Account,
+    /// When each read arrived at its BMC, and from whom, also while the BMC was silent.
+    pub calls: Vec<(u64, Host)>,
     power: machine::Machine,
     /// What its power was when something last became due.
     reading: PowerReading,
@@ -62,6 +66,8 @@ impl Machine {
         Self {
             node,
             ledger: Vec::new(),
+            account: Account::default(),
+            calls: Vec::new(),
             power: machine::Machine::new(on, Timing::INSTANT, JOURNAL),
             reading: if on {
                 PowerReading::On

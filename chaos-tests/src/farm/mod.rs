@@ -4,9 +4,11 @@
 //! power with what caused it. Questions and answers take their time, a silent BMC answers nothing, and a conductor may be
 //! cut off from all of them. Commands travel no longer than the two margins between the end of a lease and a takeover.
 
+mod account;
 mod machine;
 mod port;
 
+pub use account::{Account, FIRST_PASSWORD};
 pub use machine::{Machine, Received};
 pub use port::FarmPort;
 pub(crate) use port::{address, silent};
@@ -38,10 +40,13 @@ pub(crate) const fn packet_delay(chance: &mut Rng) -> u64 {
 }
 
 /// What is asked of a BMC.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Question {
     /// The power state; opens a session where this one is not (any more).
-    Read { session: Option<u32> },
+    Read {
+        session: Option<u32>,
+        password: Box<str>,
+    },
     /// A command, in this session if the BMC has sessions.
     Act {
         action: PowerAction,
@@ -62,6 +67,7 @@ pub(crate) enum Answer {
     },
     Done,
     SessionOver,
+    Refused,
 }
 
 /// Who asks.
@@ -182,6 +188,13 @@ impl Farm {
         }
     }
 
+    /// Somebody changes the password on a BMC.
+    pub fn set_password(&self, address: &str, password: &str) {
+        if let Some(machine) = self.inner().machines.get_mut(address) {
+            machine.account.set_password(password);
+        }
+    }
+
     /// A conductor loses its way to all BMCs, or finds it again.
     pub fn set_cut(&self, host: Host, cut: bool) {
         let mut inner = self.inner();
@@ -247,11 +260,24 @@ impl Inner {
                 let Some(known) = self.machines.get_mut(&machine) else {
                     return;
                 };
+                if matches!(question, Question::Read { .. }) {
+                    known.calls.push((now, from.host));
+                }
                 if known.is_silent() {
                     return;
                 }
                 let answer = match question {
-                    Question::Read { session } => {
+                    Question::Read { session, password }
+                        if !session.is_some_and(|session| known.has_session(session))
+                            && !known.account.log_in(&password, now) =>
+                    {
+                        trace.note(format_args!(
+                            "BMC {machine} refuses the login of conductor {}",
+                            from.host
+                        ));
+                        Answer::Refused
+                    }
+                    Question::Read { session, .. } => {
                         known.note_read(from.host, now);
                         Answer::Reading {
                             reading: known.reading(),

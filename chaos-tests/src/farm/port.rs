@@ -21,10 +21,13 @@ pub struct FarmPort {
     /// The tenure under which the lease was last asked, by node: the check stands right before the command.
     checked: Mutex<BTreeMap<NodeId, Epoch>>,
     /// The open session with each BMC.
-    sessions: Mutex<BTreeMap<Box<str>, u32>>,
+    sessions: Mutex<BTreeMap<Box<str>, Session>>,
     plant: Plant,
     reads: Mutex<u64>,
 }
+
+/// The number of a session, and the password with which it was opened.
+type Session = (u32, Box<str>);
 
 /// Every third BMC is used without sessions, as Redfish with basic authentication is: nothing there stops a late write.
 fn has_sessions(address: &str) -> bool {
@@ -64,12 +67,13 @@ impl FarmPort {
         checked.get(&node).copied()
     }
 
-    fn known_session(&self, address: &str) -> Option<u32> {
+    fn known_session(&self, address: &str, password: &str) -> Option<u32> {
         let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
-        sessions.get(address).copied()
+        let (session, opened_with) = sessions.get(address)?;
+        (**opened_with == *password).then_some(*session)
     }
 
-    fn set_session(&self, address: &str, session: Option<u32>) {
+    fn set_session(&self, address: &str, session: Option<Session>) {
         let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
         match session {
             Some(session) => sessions.insert(address.into(), session),
@@ -117,6 +121,14 @@ pub(crate) fn address(target: &BmcTarget) -> &str {
     }
 }
 
+fn password(target: &BmcTarget) -> &str {
+    match target {
+        BmcTarget::Ipmi(ipmi) => ipmi.password.expose(),
+        BmcTarget::Redfish(redfish) => redfish.password.expose(),
+        BmcTarget::Fake => "",
+    }
+}
+
 pub(crate) fn silent(address: &str, operation: &'static str, within: Duration) -> BmcError {
     BmcError::Silent {
         bmc: address.into(),
@@ -127,10 +139,16 @@ pub(crate) fn silent(address: &str, operation: &'static str, within: Duration) -
 }
 
 impl FarmPort {
-    async fn read(&self, address: &str, budget: Duration) -> Result<Heard, BmcError> {
-        let session = self.known_session(address);
+    async fn read(&self, target: &BmcTarget, budget: Duration) -> Result<Heard, BmcError> {
+        let (address, password) = (address(target), password(target));
+        let session = self
+            .known_session(address, password)
+            .filter(|_| has_sessions(address));
         self.stray(address);
-        let question = Question::Read { session };
+        let question = Question::Read {
+            session,
+            password: password.into(),
+        };
         let answer = self
             .converse(address, question, "power status", budget)
             .await?;
@@ -140,9 +158,13 @@ impl FarmPort {
             health,
         } = answer
         else {
-            return Err(silent(address, "power status", budget));
+            return Err(BmcError::Refused {
+                bmc: address.into(),
+                username: "admin".into(),
+                reason: "wrong password".into(),
+            });
         };
-        self.set_session(address, Some(session));
+        self.set_session(address, Some((session, password.into())));
         let session = if has_sessions(address) {
             BmcSession::Ipmi(session)
         } else {
@@ -179,7 +201,7 @@ impl FarmPort {
                     operation,
                 })
             }
-            Answer::Done | Answer::Reading { .. } => Ok(Heard::Done),
+            Answer::Done | Answer::Reading { .. } | Answer::Refused => Ok(Heard::Done),
         }
     }
 }
@@ -194,7 +216,7 @@ impl Machines for FarmPort {
         Box::pin(async move {
             let address = address(target);
             match call {
-                Call::ReadPower => self.read(address, budget).await,
+                Call::ReadPower => self.read(target, budget).await,
                 Call::Identify => Ok(Heard::Identity(BmcIdentity::default())),
                 Call::Send {
                     command: BmcCommand::Power(action),
@@ -215,7 +237,11 @@ impl Machines for FarmPort {
         })
     }
 
-    fn forget<'a>(&'a self, _: &'a BmcTarget) -> BoxFuture<'a, ()> {
+    fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {
+        let address = address(target);
+        if self.known_session(address, password(target)).is_some() {
+            self.set_session(address, None);
+        }
         Box::pin(async {})
     }
 

@@ -3,6 +3,7 @@
 use crate::world::net::Host;
 use baton_model::corrections::CorrectionsCommand;
 use baton_model::ids::NodeId;
+use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerRequest;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,6 +30,8 @@ pub enum Ask {
     Allocate,
     /// Write this text, which no other request writes, into its description.
     Write(String),
+    /// Change a field of its record.
+    Edit(NodeEdit),
     /// Read its description, linearizably.
     Read,
 }
@@ -45,6 +48,7 @@ impl fmt::Display for Ask {
             Self::Provide => f.write_str("provide"),
             Self::Allocate => f.write_str("allocate"),
             Self::Write(text) => write!(f, "write {text}"),
+            Self::Edit(change) => write!(f, "edit {change:?}"),
             Self::Read => f.write_str("read"),
         }
     }

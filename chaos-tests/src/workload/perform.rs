@@ -1,6 +1,7 @@
 //! One request, from its sending to its answer, within the process that was asked.
 
 use super::{Ask, Told};
+use crate::farm::FIRST_PASSWORD;
 use crate::plant::Plant;
 use crate::world::process::{Conductor, instance_of};
 use baton_model::command::{Command, EditNode, Refusal, Reply};
@@ -58,6 +59,7 @@ pub(super) async fn perform(
             let request = NodeRequest::PacedPower((request, None));
             request_work(conductor, node, number, request).await
         }
+        Ask::Edit(change) => propose(conductor, edit(node, vec![change])).await,
         Ask::Read => match barrier(conductor).await {
             Ok(()) => {
                 let state = conductor.state.read();
@@ -108,7 +110,7 @@ fn create(node: NodeId, address: &str) -> Command {
     )
     .unwrap_or_default();
     record.driver_info = Json::parse(&format!(
-        r#"{{"ipmi_address":"{address}","ipmi_username":"admin","ipmi_password":"password"}}"#
+        r#"{{"ipmi_address":"{address}","ipmi_username":"admin","ipmi_password":"{FIRST_PASSWORD}"}}"#
     ))
     .unwrap_or_default();
     Command::NodeCreate(Box::new(record))

@@ -34,6 +34,30 @@ fn a_restore_gives_no_running_machine_away() {
     survives(BadDay::Restore);
 }
 
+/// These decisions are made for each node alone, so a dozen machines show as much as forty.
+fn a_dozen_survive(day: BadDay) {
+    let report = assert_clean(Plan {
+        machines: 12,
+        ..Plan::on(day, 1)
+    });
+    assert!(report.injections["kill"] >= 2, "{:?}", report.injections);
+}
+
+#[test]
+fn nodes_leave_a_conductor_without_a_route_and_return() {
+    a_dozen_survive(BadDay::BrokenRoute);
+}
+
+#[test]
+fn a_dead_rack_moves_no_node_and_gets_few_more_calls() {
+    a_dozen_survive(BadDay::DeadRack);
+}
+
+#[test]
+fn passwords_change_in_either_order_without_a_lockout() {
+    a_dozen_survive(BadDay::Rotation);
+}
+
 #[test]
 fn power_sync_without_its_brake_is_caught() {
     let report = run(Plan {

@@ -47,8 +47,8 @@ section! {
     /// so that each recovery attempt calls the BMC.
     breaker_open_max: Seconds = 120, ours, live, range(1, 3600);
     /// How long baton does not call a BMC that has refused a login. New credentials, the end of a maintenance, and requests of
-    /// users allow one login earlier. Many BMCs lock the account for some minutes after failed logins, and each new attempt
-    /// extends the lock.
+    /// users allow a login earlier, up to three refused logins per BMC in this time, and two in a twelfth of it. Many BMCs lock
+    /// the account for some minutes after failed logins, and each new attempt extends the lock.
     auth_breaker_open: Seconds = 900, ours, live, range(1, 86_400);
     /// Maximum number of BMC calls that wait in the queue.
     queue_max: u32 = 131_072, ours, live, range(100, 10_000_000);

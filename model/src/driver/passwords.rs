@@ -64,7 +64,8 @@ pub fn edit(stored: &Info, new: &mut Info, is_set: impl Fn(&str) -> bool) {
     }
 }
 
-/// Whether the password under this key in `stored` may also be used with `new`.
+/// Whether the password under this key in `stored` may also be used with `new`. This is also a rule
+/// of `apply`, for the previous password.
 #[must_use]
 pub fn is_same_target(password: &str, stored: &Info, new: &Info) -> bool {
     let is_verified = setting(stored, "redfish_verify_ca") != "false";

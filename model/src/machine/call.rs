@@ -58,6 +58,9 @@ pub enum Call {
     /// Reads what the BIOS settings can be.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     ReadBiosRegistry,
+    /// Reads the power state in a new BMC session, so that the credentials are checked.
+    #[serde(serialize_with = "Since::<3>::unit_variant")]
+    LogIn,
 }
 
 impl Call {
@@ -65,7 +68,7 @@ impl Call {
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {
-            Self::ReadPower => "power status",
+            Self::ReadPower | Self::LogIn => "power status",
             Self::Identify => "identify",
             Self::ReadBoot => "get boot device",
             Self::ReadFirmware => "get firmware",
@@ -122,6 +125,7 @@ impl Call {
             | Self::ReadResource(_)
             | Self::ReadSensors(_)
             | Self::ReadLog(_)
+            | Self::LogIn
             | Self::Send { .. }
             | Self::Agent(_) => true,
             Self::ReadPower | Self::Identify | Self::ReadBoot | Self::EndSession(_) => false,

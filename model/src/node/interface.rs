@@ -17,7 +17,7 @@ use crate::object::Object;
 use crate::planted::planted;
 use crate::pool::Priority;
 use crate::port::cluster::ProposeError;
-use crate::port::node::{NodeAnswer, NodeError, NodeRequest};
+use crate::port::node::{NodeAnswer, NodeError, NodeRequest, Reach};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -115,6 +115,13 @@ pub enum Input {
         /// What came of it.
         result: Result<Reply, ProposeError>,
     },
+    /// The answer to [`Effect::Probe`].
+    Probed {
+        /// The probe's ticket.
+        ticket: Ticket,
+        /// `None` if there is no such conductor.
+        probed: Option<Probed>,
+    },
     /// A request for work.
     Request {
         /// Who asked.
@@ -124,6 +131,26 @@ pub enum Input {
         /// What is wanted.
         request: NodeRequest,
     },
+}
+
+/// The conductor that is to try the BMC.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Prober {
+    /// The one at this place of [`others`](crate::ownership::others), counted round and round.
+    Other(usize),
+    /// The one of this name.
+    Host(Box<str>),
+}
+
+/// What another conductor has found.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Probed {
+    /// Its name.
+    pub host: Box<str>,
+    /// How many conductors could have been asked.
+    pub others: usize,
+    /// The result.
+    pub reach: Reach,
 }
 
 /// Why a question to a BMC got no answer. The text is for `last_error`.
@@ -200,6 +227,15 @@ pub enum Effect {
         call: Call,
         /// Who waits for it.
         priority: Priority,
+    },
+    /// Have another conductor try the BMC.
+    Probe {
+        /// Comes back with the answer.
+        ticket: Ticket,
+        /// Which one.
+        prober: Prober,
+        /// Whether work waits for the result.
+        is_urgent: bool,
     },
     /// Switch other machines, and wait until they are there.
     SwitchRelatives {
@@ -333,4 +369,13 @@ pub enum Note {
         ticket: Ticket,
     },
     LeaseLost,
+    /// This conductor does not reach the BMC, and another one does.
+    RouteBroken {
+        reached_by: Box<str>,
+    },
+    RouteRepaired {
+        host: Box<str>,
+    },
+    UsesPreviousPassword,
+    NewPasswordWorks,
 }

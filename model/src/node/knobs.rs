@@ -26,6 +26,8 @@ pub struct Knobs {
     pub sensors_of_undeployed: bool,
     /// `power_failure_recovery_interval`; `None` switches recovery off.
     pub recovery_interval: Option<Duration>,
+    /// `[sync_pool]auth_breaker_open`: the time for which a refused login counts.
+    pub login_window: Duration,
     /// `power_state_change_timeout`
     pub change_timeout: Duration,
     /// `soft_power_off_timeout`
@@ -200,6 +202,7 @@ impl Default for Knobs {
             sensor_interval: None,
             sensors_of_undeployed: false,
             recovery_interval: Some(Duration::from_secs(300)),
+            login_window: Duration::from_secs(900),
             change_timeout: Duration::from_secs(60),
             soft_timeout: Duration::from_secs(600),
             lock_wait: Duration::from_secs(10),

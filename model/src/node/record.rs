@@ -1,8 +1,10 @@
 //! The replicated record of a node: Ironic's fields, and the few of our own that ownership and locking need.
 
+use super::detour::Detour;
 use super::held::Held;
 use super::intent::{BmcWrite, Intent, IntentKind};
 use super::kept::Kept;
+use super::logins::{Logins, PreviousPassword, Stage};
 use super::power::{PowerCause, PowerState};
 use super::provision::ProvisionState;
 use super::queued::Queued;
@@ -14,7 +16,7 @@ use crate::json::Json;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
 use crate::level::Since;
-use crate::machine::{Health, LogAlarm};
+use crate::machine::{BmcError, Health, LogAlarm};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -110,6 +112,35 @@ pub struct RefusedLogin {
     pub reason: Box<str>,
 }
 
+impl From<&RefusedLogin> for BmcError {
+    fn from(refusal: &RefusedLogin) -> Self {
+        Self::Refused {
+            bmc: refusal.bmc.clone(),
+            username: refusal.username.clone(),
+            reason: refusal.reason.clone(),
+        }
+    }
+}
+
+impl RefusedLogin {
+    /// The refusal that an error stands for, if any.
+    #[must_use]
+    pub fn of(error: &BmcError) -> Option<Self> {
+        match error {
+            BmcError::Refused {
+                bmc,
+                username,
+                reason,
+            } => Some(Self {
+                bmc: bmc.clone(),
+                username: username.clone(),
+                reason: reason.clone(),
+            }),
+            _ => None,
+        }
+    }
+}
+
 /// When the troubles of a node began.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Onsets {
@@ -176,6 +207,12 @@ pub struct NodeRecord {
     /// The power change that waits for its turn.
     #[serde(default, with = "Since::<3>")]
     pub queued: Option<Box<Queued>>,
+    /// Refused logins, and the previous password of the BMC.
+    #[serde(default, with = "Since::<3>")]
+    pub logins: Option<Box<Logins>>,
+    /// The conductors that cannot reach its BMC.
+    #[serde(default, with = "Since::<3>")]
+    pub detour: Option<Box<Detour>>,
 
     /// `name`
     pub name: Option<Box<str>>,
@@ -277,6 +314,35 @@ impl NodeRecord {
             None => self.login_reason,
             Some(_) => LogIndex(0),
         }
+    }
+
+    /// The password that was replaced in `driver_info`, until the new one has worked.
+    #[must_use]
+    pub fn previous_password(&self) -> Option<&PreviousPassword> {
+        self.logins.as_ref()?.previous.as_ref()
+    }
+
+    /// When the password was changed, if the BMC still has the previous one.
+    #[must_use]
+    pub fn relies_on_previous_password(&self) -> Option<WallMs> {
+        let previous = self.previous_password()?;
+        (previous.stage == Stage::InUse).then_some(previous.since)
+    }
+
+    /// Whether the next login uses the previous password, as far as the record says.
+    #[must_use]
+    pub fn uses_previous_password(&self) -> bool {
+        self.previous_password().is_some_and(|one| match one.stage {
+            Stage::Untried => false,
+            Stage::InUse => true,
+            Stage::Refused => self.login_refused.is_some(),
+        })
+    }
+
+    /// Whether the conductor of this name cannot reach the BMC, while another one can.
+    #[must_use]
+    pub fn avoids(&self, host: &str) -> bool {
+        self.detour.as_ref().is_some_and(|one| one.avoids(host))
     }
 
     /// A node as `POST /v1/nodes` makes it when nothing but the driver is given.

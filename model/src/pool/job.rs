@@ -106,7 +106,7 @@ pub enum PoolRefusal {
     /// The auth breaker of this BMC is open: it refused the credentials, and BMCs lock accounts that keep trying.
     #[error(
         "{last}. baton does not log in again for {} s, so that the BMC does not lock the account. New credentials in \
-         driver_info, the end of the maintenance or a new request allow a login earlier",
+         driver_info, the end of the maintenance or a later request allow a login earlier, within a limit",
         ceil_secs(.retry_in)
     )]
     AuthBroken {

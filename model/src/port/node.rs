@@ -13,6 +13,8 @@ pub use crate::node::power::Caller;
 use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
 use crate::node::ramdisk::Heartbeat;
+use crate::node::record::RefusedLogin;
+use crate::pool::{Failure, PoolRefusal};
 use serde::{Deserialize, Serialize};
 
 /// Work that is asked of a node's owner. Travels between conductors; append variants only.
@@ -57,6 +59,9 @@ pub enum NodeRequest {
     /// reboot is queued, and waits for its turn in the rack.
     #[serde(serialize_with = "Since::<3>::variant")]
     PacedPower((PowerRequest, Option<u32>)),
+    /// Try the BMC of a node that another conductor owns. True if a user waits for the result.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Probe(bool),
 }
 
 /// The owner's answer to a request.
@@ -73,6 +78,42 @@ pub enum NodeAnswer {
     /// Answer to [`NodeRequest::Console`].
     #[serde(serialize_with = "Since::<2>::variant")]
     Console(ConsoleAnswer),
+    /// Answer to [`NodeRequest::Probe`].
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Probed(Reach),
+}
+
+/// What a conductor finds when it tries a BMC for another one.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub enum Reach {
+    /// It could not make the call.
+    #[default]
+    Unknown,
+    /// It has read the power state.
+    Read,
+    /// The BMC has refused the login.
+    Refused(RefusedLogin),
+    /// The BMC did not respond, or not in a useful way.
+    Failed,
+}
+
+impl Reach {
+    /// What the outcome of the call means.
+    #[must_use]
+    pub fn of(outcome: &Result<Answer, Failure>) -> Self {
+        match outcome {
+            Ok(_) => Self::Read,
+            Err(Failure::Bmc(error)) => RefusedLogin::of(error).map_or(Self::Failed, Self::Refused),
+            Err(Failure::Refused(PoolRefusal::Silent { .. })) => Self::Failed,
+            Err(Failure::Refused(_) | Failure::Lost { .. }) => Self::Unknown,
+        }
+    }
+
+    /// Whether the route to the BMC works.
+    #[must_use]
+    pub const fn has_reached(&self) -> bool {
+        matches!(self, Self::Read | Self::Refused(_))
+    }
 }
 
 /// What only the owner knows: the freshness of the record.

@@ -27,7 +27,7 @@ impl IpmiClient {
             operation: call.operation(),
         };
         match call {
-            Call::ReadPower => {
+            Call::ReadPower | Call::LogIn => {
                 let status = self.ask(target, Job::PowerState, ChassisStatus::decode, budget);
                 let status = status.await?;
                 let ids = self.session_ids(target);

@@ -202,6 +202,32 @@ async fn wrong_credentials_cost_as_few_tries_as_possible() {
 }
 
 #[tokio::test]
+async fn auto_costs_one_failed_login_once_it_knows_the_bmc() {
+    let bmc = FakeBmc::new();
+    let server = Server::plain(bmc.handler()).await;
+    let wrong = target(&server.origin, json!({"redfish_password": "wrong"}));
+    let failed_logins = async |client: &RedfishClient| {
+        server.take_seen();
+        let error = client.power_state(&wrong, BUDGET).await;
+        assert!(matches!(error, Err(BmcError::Refused { .. })), "{error:?}");
+        let seen = server.take_seen().into_iter();
+        seen.filter(|seen| seen.method == "POST" || seen.header("authorization").is_some())
+            .count()
+    };
+    let (knows, right) = (client(), target(&server.origin, json!({})));
+    assert!(knows.power_state(&right, BUDGET).await.is_ok());
+    knows.forget(&right).await;
+    assert_eq!(
+        failed_logins(&knows).await,
+        1,
+        "after a change of the password"
+    );
+    let new = client();
+    assert_eq!(failed_logins(&new).await, 2);
+    assert_eq!(failed_logins(&new).await, 1, "the second attempt");
+}
+
+#[tokio::test]
 async fn auto_settles_on_basic_where_there_are_no_sessions() {
     let bmc = FakeBmc::new();
     bmc.state().offers_sessions = false;

@@ -47,6 +47,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         Call::Agent(AgentCall::FindVif(_)) => Ok(()),
         Call::ReadSensors(_) if PowerDriver::of(node).has_bmc() => Ok(()),
         Call::ReadPower
+        | Call::LogIn
         | Call::Identify
         | Call::ReadBiosRegistry
         | Call::ReadTask(_)

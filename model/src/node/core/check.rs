@@ -27,6 +27,7 @@ pub fn check_request(
     match request {
         NodeRequest::SyncNow
         | NodeRequest::Inspect
+        | NodeRequest::Probe(_)
         | NodeRequest::Console(_)
         | NodeRequest::Heartbeat(_)
         | NodeRequest::Seen(_) => return Ok(()),

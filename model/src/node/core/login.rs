@@ -3,11 +3,12 @@
 //! Many BMCs lock an account for minutes after a few refused logins and begin anew with each further try. So the first
 //! refusal is written down, once; whoever owns the node next tells its pool before it asks anything. Each sign that
 //! somebody repaired something takes it out of the record and so allows one real attempt, on whichever conductor: new
-//! `driver_info` and the end of a maintenance do so in `apply`, a user's request for work does it here.
+//! `driver_info` and the end of a maintenance do so in `apply`, a user's request for work does it here. All
+//! of them share the budget of the BMC ([`crate::login`]).
 
 use super::{Effect, NodeCore, ReadError, Then};
 use crate::command::NodeChange;
-use crate::machine::BmcError;
+use crate::machine::Answer;
 use crate::node::record::RefusedLogin;
 
 /// What this core has heard.
@@ -25,31 +26,23 @@ pub(super) enum Login {
 }
 
 impl NodeCore {
-    pub(super) fn note_login<T>(&mut self, result: &Result<T, ReadError>) {
+    pub(super) fn note_login(&mut self, result: &Result<Answer, ReadError>) {
         match result {
-            Ok(_) => self.login = Login::Works,
-            Err(error) => {
-                // What a breaker answers from memory is known already.
-                if let ReadError::Bmc(BmcError::Refused {
-                    bmc,
-                    username,
-                    reason,
-                }) = error
-                {
-                    self.login = Login::Refused(RefusedLogin {
-                        bmc: bmc.clone(),
-                        username: username.clone(),
-                        reason: reason.clone(),
-                    });
+            Ok(Answer::Power(_)) => self.login = Login::Works,
+            Err(ReadError::Bmc(error)) => {
+                if let Some(refusal) = RefusedLogin::of(error) {
+                    self.login = Login::Refused(refusal);
                     self.login_was_refused();
                 }
             }
+            // Other answers may come from the deploy agent, and what a breaker answers is known already.
+            Ok(_) | Err(_) => {}
         }
     }
 
     /// Writes down what was heard while nothing else was proposed: every other conductor is kept from asking too.
     pub(super) fn record_login(&mut self, out: &mut Vec<Effect>) -> bool {
-        let is_news = self.login_news().is_some();
+        let is_news = self.login_news().is_some() || self.logins_change().is_some();
         if is_news {
             self.propose(None, Vec::new(), Then::Rest, out);
         }

@@ -16,6 +16,8 @@ mod lock;
 mod login;
 mod proposed;
 mod requests;
+mod rotation;
+mod second_opinion;
 mod suspend;
 mod sync;
 mod takeover;
@@ -26,7 +28,7 @@ mod waiting;
 #[cfg(test)]
 mod tests;
 
-pub use super::interface::{Asker, Context, Effect, Input, Note, ReadError};
+pub use super::interface::{Asker, Context, Effect, Input, Note, Probed, Prober, ReadError};
 pub use super::knobs::{BootTries, Knobs, Limits, RandomDelay, Safeguards, WaitLimits};
 pub use super::work::{Rules, can_be_handed_over};
 pub use check::check_request;
@@ -50,6 +52,8 @@ use bios_registry::RegistryRead;
 use health::Sensing;
 use login::Login;
 use requests::Waiting;
+use rotation::Rotation;
+use second_opinion::{Outage, Return};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -164,6 +168,12 @@ pub struct NodeCore {
     waiting_since: Mono,
     /// What the BMC said to our credentials, as far as this core has heard.
     login: Login,
+    /// Which password is used, and the refused logins.
+    rotation: Rotation,
+    /// The BMC does not respond to this conductor.
+    outage: Option<Box<Outage>>,
+    /// Another conductor did not reach the BMC, and may again.
+    returning: Option<Box<Return>>,
     /// Whether and when the BMC's maker is asked for.
     maker: Maker,
     /// Questions that are under way, and who wants to know.
@@ -212,6 +222,9 @@ impl NodeCore {
         let is_urgent = first == FirstRead::Soon || record.is_held_for(HoldReason::Restore);
         let maker = Maker::of(&record, context.now);
         Self {
+            rotation: Rotation::of(&record, context.now),
+            outage: None,
+            returning: None,
             record,
             phase: Phase::Idle,
             contact: Contact::default(),
@@ -278,6 +291,7 @@ impl NodeCore {
             Input::Relatives { ticket, result } => {
                 self.wake_work(context, ticket, WorkEvent::Relatives(result), &mut out);
             }
+            Input::Probed { ticket, probed } => self.on_probed(context, ticket, probed, &mut out),
             Input::Proposed { ticket, result } => {
                 self.on_proposed(context, ticket, result, &mut out)
             }
@@ -286,13 +300,13 @@ impl NodeCore {
             }
         }
         self.note_turn(context);
+        self.follow_route(context, &mut out);
         self.look(context, &mut out);
         self.timeline.note(context.wall, &out);
         let sensors_due = self.sense(context, &mut out);
         let wake = self.next_wake(context);
-        out.push(Effect::WakeAt(
-            sensors_due.map_or(wake, |due| due.min(wake)),
-        ));
+        let others = sensors_due.into_iter().chain(self.route_due(context));
+        out.push(Effect::WakeAt(others.fold(wake, Mono::min)));
         out
     }
 
@@ -350,6 +364,11 @@ impl NodeCore {
         rtt: Duration,
         out: &mut Vec<Effect>,
     ) {
+        let is_confirmation = self.note_reach(context, ticket, &result, rtt);
+        let result = self.note_password(context, ticket, result, out);
+        let Some(result) = result.filter(|_| !is_confirmation) else {
+            return;
+        };
         if let Some(sensing) = self.sensing_for(ticket) {
             sensing.hear(context, result, out);
             return;
@@ -480,6 +499,7 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         changes.extend(self.login_news());
+        changes.extend(self.logins_change());
         self.note_bios_settings(&changes);
         let mut moves = Vec::new();
         for change in &changes {
@@ -576,6 +596,10 @@ impl NodeCore {
         }
         let reconfigured = old.driver_info != self.record.driver_info
             || old.interfaces.power != self.record.interfaces.power;
+        self.note_credentials(context.now, reconfigured);
+        if reconfigured || old.detour != self.record.detour {
+            self.restart_route();
+        }
         if reconfigured {
             // A rotated password or a corrected address is tried at once, not after an interval.
             out.push(Effect::ForgetBmc);
@@ -698,6 +722,7 @@ impl NodeCore {
         {
             return;
         }
+        self.check_password(context, out);
         if self.due <= context.now {
             self.scheduled_read(context, out);
         }
@@ -719,6 +744,7 @@ impl NodeCore {
                 patience
                     .into_iter()
                     .chain(self.clean_up_due(context))
+                    .chain(self.password_check_due())
                     .fold(self.due, Mono::min)
             }
             Phase::Confirming { at, .. } | Phase::Looking { until: at, .. } => *at,

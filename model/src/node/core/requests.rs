@@ -73,6 +73,11 @@ impl NodeCore {
                 let answer = Err(Refused::no_console(self.record.id).into());
                 out.push(Effect::Answer { asker, answer });
             }
+            // It is for conductors that have no actor for the node.
+            NodeRequest::Probe(_) => {
+                let answer = Err(NodeError::NotOwner(None));
+                out.push(Effect::Answer { asker, answer });
+            }
             NodeRequest::Ask(inquiry) => self.ask_for(context, asker, inquiry, out),
             NodeRequest::Heartbeat(heartbeat) => self.on_heartbeat(context, asker, &heartbeat, out),
             NodeRequest::Seen(what) => {
@@ -275,7 +280,8 @@ impl NodeCore {
             ..
         } = waiting;
         self.lock_wanted = since;
-        if retries_login && self.record.login_refused.is_some() {
+        if retries_login && self.record.login_refused.is_some() && self.has_login_to_spare(context)
+        {
             self.login = Login::Doubtful;
         }
         let mut changes = vec![self.carry_out(context, &id)];

@@ -258,7 +258,10 @@ impl NodeCore {
         self.failures = self.failures.saturating_add(1);
         self.was_unreachable = true;
         let attempts_max = context.knobs.sync_retries_max;
-        if self.failures > attempts_max {
+        if self.failures == attempts_max {
+            self.ask_before_fault();
+        }
+        if self.failures > attempts_max && !self.awaits_second_opinion() {
             self.fault(context, None, Some(error), out);
         } else {
             out.push(Effect::Note(Note::ReadFailed {

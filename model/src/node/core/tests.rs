@@ -19,6 +19,7 @@ mod patience;
 mod relatives;
 mod requests;
 mod rules;
+mod second_opinion;
 mod steps;
 
 use super::*;
@@ -41,7 +42,7 @@ use crate::node::record::Fault;
 use crate::object::{Kind, Object};
 use crate::outbox::Told;
 use crate::port::cluster::ProposeError;
-use crate::port::node::{Caller, NodeAnswer, NodeError, NodeRequest};
+use crate::port::node::{Caller, NodeAnswer, NodeError, NodeRequest, Reach};
 use crate::state::ClusterState;
 use proptest::prelude::*;
 use uuid::Uuid;
@@ -120,6 +121,9 @@ struct World {
     /// The deploy agent in the machine.
     agent: deployment::Agent,
     usual_boot: Option<Duration>,
+    /// What two other conductors find at the BMC, and how often they were asked.
+    peer: Option<Reach>,
+    probes: u32,
 }
 
 fn declined() -> ReadError {
@@ -222,6 +226,8 @@ impl World {
             switched: Vec::new(),
             relatives: Some(Ok(())),
             agent: deployment::Agent::default(),
+            peer: None,
+            probes: 0,
             usual_boot: None,
         };
         for (session, host) in [(ME, "one"), (OTHER, "two")] {
@@ -561,6 +567,15 @@ impl World {
                     Effect::WakeAt(at) => self.wake = at,
                     Effect::Note(note) => self.notes.push(note),
                     Effect::ForgetBmc => {}
+                    Effect::Probe { ticket, .. } => {
+                        self.probes += 1;
+                        let probed = self.peer.clone().map(|reach| Probed {
+                            host: "two".into(),
+                            others: 2,
+                            reach,
+                        });
+                        inputs.push_back(Input::Probed { ticket, probed });
+                    }
                     Effect::Sensed { counts, .. } => self.hardware.counts += counts,
                 }
             }

@@ -203,6 +203,7 @@ pub(super) fn of_request(
         }
         NodeRequest::SyncNow
         | NodeRequest::Inspect
+        | NodeRequest::Probe(_)
         | NodeRequest::Console(_)
         | NodeRequest::Ask(_)
         | NodeRequest::Heartbeat(_)

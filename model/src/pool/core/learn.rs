@@ -1,6 +1,7 @@
 //! What the end of a call teaches: about the BMC, about the network, and how much room suspects deserve.
 
 use super::{BmcError, BmcKey, Flight, Job, Lane, Mono, Outcome, Priority, SyncPool};
+use crate::machine::Call;
 use std::time::Duration;
 
 /// Conversations in the suspect lane that are always allowed.
@@ -67,7 +68,8 @@ impl<T> SyncPool<T> {
                 if flight.telling {
                     state.silent(error.clone(), now, spread, &self.settings);
                     let silent = matches!(error, BmcError::Silent { .. });
-                    if silent && !was_suspect {
+                    // A probe for another conductor is expected to fail, which tells nothing of the load.
+                    if silent && !was_suspect && job.call != Call::LogIn {
                         self.knee.silent(flight.started);
                     }
                 }

@@ -167,6 +167,7 @@ impl Rig {
                     | Effect::SwitchRelatives { .. }
                     | Effect::Answer { .. }
                     | Effect::ForgetBmc
+                    | Effect::Probe { .. }
                     | Effect::Sensed { .. }
                     | Effect::Note(_) => {}
                 }

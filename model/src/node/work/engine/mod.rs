@@ -256,6 +256,18 @@ impl Work {
         matches!(self.doing, Doing::Parting { .. } | Doing::Closing { .. })
     }
 
+    /// Whether another conductor can take it over at this moment: it only waits for the BMC, no command
+    /// is on its way, and nobody waits for its outcome.
+    pub(in crate::node) const fn can_be_interrupted(&self) -> bool {
+        let waits_for_bmc = match &self.doing {
+            Doing::Asking { call, .. } => !matches!(call, Call::Agent(_)),
+            Doing::Fencing(_) | Doing::Awaiting { .. } => true,
+            Doing::Sending { .. } | Doing::Warming { .. } => true,
+            _ => false,
+        };
+        waits_for_bmc && self.asker.is_none()
+    }
+
     /// Whether the first heartbeat of a deploy agent may redirect it now. While it restarts the
     /// machine, that heartbeat comes from an agent that is about to be stopped.
     pub(in crate::node) fn accepts_agent(&self, node: &NodeRecord) -> bool {

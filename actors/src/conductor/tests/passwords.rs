@@ -1,0 +1,196 @@
+//! A change of the BMC's password with the default options, and the budget of refused logins.
+
+use super::*;
+use tokio::time::sleep;
+
+const BMC: &str = "10.0.0.1";
+
+const fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+/// The blades of one chassis, on three conductors.
+struct Chassis {
+    world: World,
+    nodes: Vec<NodeId>,
+    conductors: Vec<Conductor>,
+}
+
+impl Chassis {
+    async fn new(blades: u8) -> Self {
+        let world = World::new();
+        world.cluster.env.get_or_init(|| world.env.clone());
+        let nodes = (1..=blades).map(|n| world.node_at(n, 1)).collect();
+        let mut chassis = Self {
+            world,
+            nodes,
+            conductors: Vec::new(),
+        };
+        chassis.change_on_bmc("old");
+        chassis.change_in_baton("old");
+        chassis.world.cluster.commit(Command::RaiseLevel(3));
+        for number in 1..=3 {
+            let conductor = chassis.world.conductor(number);
+            conductor.is_up().await;
+            chassis.conductors.push(conductor);
+        }
+        sleep(secs(130)).await;
+        assert!(chassis.all(|node| node.last_error.is_none() && node.logins.is_none()));
+        chassis
+    }
+
+    fn change_on_bmc(&self, password: &str) {
+        let machines = &self.world.machines;
+        machines.with(BMC, |machine| machine.password = Some(password.into()));
+    }
+
+    fn change_in_baton(&self, password: &str) {
+        for (slot, node) in self.nodes.iter().enumerate() {
+            let info = serde_json::json!({
+                "ipmi_address": BMC, "ipmi_password": password, "ipmi_bridging": "single",
+                "ipmi_target_channel": 7, "ipmi_target_address": 0x72 + 2 * slot,
+            });
+            let info = Json::parse(&info.to_string()).expect("valid");
+            self.world.cluster.commit(Command::NodeEdit(EditNode {
+                node: *node,
+                expect: None,
+                edits: vec![NodeEdit::DriverInfo(info)],
+            }));
+        }
+    }
+
+    fn all(&self, wanted: impl Fn(&NodeRecord) -> bool) -> bool {
+        let mut nodes = self.nodes.iter();
+        nodes.all(|node| wanted(&self.world.record(*node)))
+    }
+
+    fn is_done(&self) -> bool {
+        self.all(|node| node.logins.is_none() && !node.maintenance)
+    }
+
+    async fn power_off(&self) {
+        let node = self.nodes[0];
+        let mut conductors = self.conductors.iter();
+        let owner = conductors.find(|conductor| conductor.registry.get(node).is_some());
+        let taken = owner.expect("owned").power(node, PowerRequest::Off).await;
+        taken.expect("taken");
+        sleep(secs(5)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_previous_password_is_used_until_the_bmc_has_the_new_one() {
+    local(async {
+        let chassis = Chassis::new(1).await;
+        chassis.change_in_baton("new");
+        sleep(secs(1)).await;
+        assert!(chassis.all(NodeRecord::uses_previous_password));
+        let revision = chassis.world.record(chassis.nodes[0]).revision;
+        sleep(secs(500)).await;
+        assert!(
+            chassis.all(|node| node.revision == revision),
+            "nothing is written"
+        );
+        assert_eq!(refused(&chassis.world), 1);
+
+        chassis.change_on_bmc("new");
+        sleep(secs(6)).await;
+        assert!(chassis.is_done());
+        assert_eq!(refused(&chassis.world), 2);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_meets_the_change_succeeds() {
+    local(async {
+        let chassis = Chassis::new(1).await;
+        chassis.change_in_baton("new");
+        sleep(secs(3600)).await;
+        chassis.change_on_bmc("new");
+        chassis.power_off().await;
+        assert!(chassis.world.is_settled(chassis.nodes[0], PowerState::Off));
+        assert!(chassis.is_done() && chassis.all(|node| node.last_error.is_none()));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeated_requests_leave_a_login_for_the_new_password() {
+    local(async {
+        let chassis = Chassis::new(1).await;
+        chassis.change_on_bmc("new");
+        for _ in 0..100 {
+            chassis.power_off().await;
+        }
+        assert_eq!(refused(&chassis.world), 2);
+        chassis.change_in_baton("new");
+        sleep(secs(1)).await;
+        assert!(chassis.is_done());
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrong_passwords_share_the_budget_and_the_right_one_is_tried_when_it_has_room() {
+    local(async {
+        let chassis = Chassis::new(1).await;
+        chassis.change_on_bmc("new");
+        for wrong in ["a", "b", "c", "d", "new"] {
+            chassis.change_in_baton(wrong);
+            sleep(secs(10)).await;
+        }
+        assert_eq!(refused(&chassis.world), 2);
+        sleep(secs(35)).await;
+        assert!(chassis.is_done());
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_passwords_are_tried_again_after_the_pause() {
+    local(async {
+        let chassis = Chassis::new(1).await;
+        chassis.change_in_baton("new");
+        sleep(secs(10)).await;
+        chassis.change_on_bmc("neither");
+        sleep(secs(10)).await;
+        assert_eq!(refused(&chassis.world), 3);
+        chassis.change_on_bmc("old");
+        sleep(secs(1200)).await;
+        assert!(chassis.all(|node| node.uses_previous_password() && !node.maintenance));
+        assert_eq!(refused(&chassis.world), 3);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_nodes_of_one_bmc_share_one_refusal() {
+    local(async {
+        let chassis = Chassis::new(8).await;
+        chassis.change_on_bmc("new");
+        sleep(secs(800)).await;
+        assert_eq!(refused(&chassis.world), 1);
+        chassis.change_in_baton("new");
+        sleep(secs(15)).await;
+        assert!(chassis.is_done());
+        assert_eq!(refused(&chassis.world), 1);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_nodes_of_one_bmc_try_a_password_one_after_another() {
+    local(async {
+        let chassis = Chassis::new(8).await;
+        chassis.change_in_baton("new");
+        sleep(secs(60)).await;
+        assert!(chassis.all(NodeRecord::uses_previous_password));
+        chassis.change_on_bmc("new");
+        sleep(secs(60)).await;
+        assert!(chassis.is_done());
+        let most = chassis.world.machines.with(BMC, |one| one.most_in_a_row);
+        assert!(most < 3, "{most} logins in a row were refused");
+    })
+    .await;
+}

@@ -1,0 +1,108 @@
+//! A conductor tries the BMC of a node that another one manages, and the way of that request.
+
+use crate::shared::Shared;
+use crate::sync_pool::{Forget, Probe};
+use baton_model::ids::{NodeId, RequestId, Ticket};
+use baton_model::login::{self, Attempt};
+use baton_model::machine::Call;
+use baton_model::node::core::{Probed, Prober};
+use baton_model::ownership::others;
+use baton_model::pool::{Endpoint, Job, Priority};
+use baton_model::port::node::{NodeAnswer, NodeRequest, Reach};
+use baton_model::port::peer::Forwarded;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// How long the call may take, queueing included: as long as a read of power sync.
+const CALL_PATIENCE: Duration = Duration::from_secs(60);
+
+/// The same, and some seconds for the way.
+const PATIENCE: Duration = CALL_PATIENCE.saturating_add(Duration::from_secs(5));
+
+/// Has another conductor try the BMC of the node; `None` if there is no such conductor.
+pub(crate) async fn ask(
+    shared: &Shared,
+    node: NodeId,
+    prober: Prober,
+    is_urgent: bool,
+) -> Option<Probed> {
+    let peers = shared.peers.get()?;
+    let (to, host, others, seen) = {
+        let state = shared.state.read();
+        let record = state.node(node)?;
+        let others = others(state.conductors(), record, shared.lease.me());
+        let to = match &prober {
+            Prober::Other(turn) => others.get(turn.checked_rem(others.len())?),
+            Prober::Host(host) => others.iter().find(|id| state.host_of(**id) == *host),
+        };
+        (*to?, state.host_of(*to?), others.len(), record.revision)
+    };
+    let request = Forwarded {
+        node,
+        id: RequestId("probe".into()),
+        request: NodeRequest::Probe(is_urgent),
+        seen,
+    };
+    let reach = match peers.forward(to, request, PATIENCE).await {
+        Ok(Ok(NodeAnswer::Probed(reach))) => reach,
+        _ => Reach::Unknown,
+    };
+    Some(Probed {
+        host,
+        others,
+        reach,
+    })
+}
+
+/// Tries the BMC within the limits of this conductor's pool; `None` if no call may be made.
+pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Option<Reach> {
+    let (job, target) = {
+        let state = shared.state.read();
+        let record = state.node(node)?;
+        let target = login::target(record, record.uses_previous_password()).ok()?;
+        let endpoint = Endpoint::of(node, &target, shared.prefix);
+        let attempt = Attempt {
+            node: record,
+            call: &Call::ReadPower,
+            bmc: endpoint.bmc,
+            target: &target,
+            now: shared.env.clock.wall(),
+            window: shared.knobs().login_window,
+        };
+        attempt.admit(&state).ok()?;
+        let job = Job {
+            node,
+            endpoint,
+            priority: if is_urgent {
+                Priority::User
+            } else {
+                Priority::Recovery
+            },
+            call: Call::LogIn,
+            deadline: shared.env.clock.now() + CALL_PATIENCE,
+            ticket: Ticket(0),
+            epoch: record.epoch,
+            login_reason: record.reason_to_log_in(),
+        };
+        (job, target)
+    };
+    let (bmc, (reply_to, reply)) = (job.endpoint.bmc, oneshot::channel());
+    let probe = Probe {
+        job,
+        target: target.clone(),
+        reply_to,
+    };
+    shared.pool.try_send(probe).ok()?;
+    let reach = Reach::of(&reply.await.ok()?.outcome);
+    // A BMC has few sessions, and the pool would go on counting it as silent. The node may have come
+    // here meanwhile.
+    let is_ours = {
+        let state = shared.state.read();
+        state.node(node).and_then(|record| state.owner(record)) == Some(shared.lease.me())
+    };
+    if !is_ours {
+        // If the pool is full, the session expires.
+        drop(shared.pool.try_send(Forget { bmc, node, target }));
+    }
+    Some(reach)
+}

@@ -1,0 +1,69 @@
+//! The passwords of all BMCs change, in both orders, while clients send power requests.
+
+use super::script::{Nodes, Script, expect};
+use crate::workload::Ask;
+use baton_model::json::Json;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::record::NodeRecord;
+use std::collections::BTreeMap;
+
+const NEW_PASSWORD: &str = "rotated";
+
+/// Refused logins of one BMC: the new password and the previous one, or the previous one and a
+/// request's retry; and one that a killed conductor could not record.
+const REFUSED_MAX: usize = 3;
+
+/// Two checks of the previous password, and a takeover.
+const NOTICED_WITHIN_MS: u64 = 12_000;
+
+fn change_in_baton(script: &mut Script<'_>, nodes: &Nodes) -> Result<(), String> {
+    let addresses = BTreeMap::from_iter(script.world.workload.nodes().to_vec());
+    let edit = |node| {
+        let address = addresses.get(&node).cloned().unwrap_or_default();
+        let info = format!(
+            r#"{{"ipmi_address":"{address}","ipmi_username":"admin","ipmi_password":"{NEW_PASSWORD}"}}"#
+        );
+        Ask::Edit(NodeEdit::DriverInfo(Json::parse(&info).unwrap_or_default()))
+    };
+    script.ask(nodes, edit, |node| {
+        node.driver_info.as_str().contains(NEW_PASSWORD)
+    })
+}
+
+fn change_on_bmcs(script: &Script<'_>, nodes: &Nodes) {
+    for address in script.addresses(nodes) {
+        script.world.farm().set_password(&address, NEW_PASSWORD);
+    }
+}
+
+pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
+    let (baton_first, bmc_first) = (script.every(2, 0), script.every(2, 1));
+    (script.world.clients_work, script.kills) = (true, true);
+    change_on_bmcs(script, &bmc_first);
+    change_in_baton(script, &baton_first)?;
+    script.pass(20_000);
+    script.world.clients_work = false;
+    script.until("the previous passwords are in use", |script| {
+        let is_busy = script.recorded(NodeRecord::is_locked);
+        let relying = script.recorded(|node| node.relies_on_previous_password().is_some());
+        relying == baton_first && is_busy.is_empty()
+    })?;
+
+    change_on_bmcs(script, &baton_first);
+    change_in_baton(script, &bmc_first)?;
+    script.calm();
+    script.pass(NOTICED_WITHIN_MS);
+    let none = Nodes::new();
+    let open = script.recorded(|node| node.logins.is_some() || node.maintenance);
+    expect("without the new password", &open, &none)?;
+    let faulted = script.ever(|node| node.fault.is_some() || node.login_refused.is_some());
+    expect("not managed for a while", &(&faulted & &baton_first), &none)?;
+    for machine in script.world.farm().machines() {
+        let (node, account) = (machine.node, machine.account);
+        if account.locked_at.is_some() || account.refused > REFUSED_MAX {
+            return Err(format!("the BMC of {node} has {account:?}"));
+        }
+    }
+    script.pass(10_000);
+    script.pass_without_writes(7_000)
+}

@@ -1,0 +1,248 @@
+//! A change of the BMC's password, in either order, and the count of refused logins (ADR 41).
+//!
+//! The new password is tried once. If the BMC refuses it, the previous one is used, and new logins
+//! with it find out when the BMC has been changed: a successful login costs nothing of the budget.
+
+use super::login::Login;
+use super::{Context, Effect, NodeCore, Note, Phase, ReadError, sync};
+use crate::command::NodeChange;
+use crate::env::Mono;
+use crate::ids::Ticket;
+use crate::machine::{Answer, BmcError, Call};
+use crate::node::logins::{self, LoginReport, Stage, age, budget_wait};
+use crate::node::record::NodeRecord;
+use crate::pool::Priority;
+use std::time::Duration;
+
+/// The time between two logins that check the previous password, at first.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+
+/// After this time it is checked once per sync interval: BMCs write each login to their logs.
+const CHECK_OFTEN_FOR: Duration = Duration::from_secs(600);
+
+/// For this time after a switch, a refusal from the pool's breaker is about the other password.
+const SWITCH_TAKES: Duration = Duration::from_secs(2);
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Rotation {
+    /// What is not in the record yet. Running work goes on with it.
+    report: Option<Box<LoginReport>>,
+    uses_previous: bool,
+    /// When the other password was chosen, unless that has got its response.
+    switched_at: Option<Mono>,
+    /// Calls up to this ticket were made with other credentials.
+    outdated: Ticket,
+    /// The check that is under way.
+    check: Option<Ticket>,
+    /// When the next check is due.
+    check_at: Mono,
+    /// The power state is read as soon as the report is in the record.
+    wants_read: bool,
+}
+
+impl Rotation {
+    pub(super) fn of(node: &NodeRecord, now: Mono) -> Self {
+        Self {
+            uses_previous: node.uses_previous_password(),
+            check_at: now + CHECK_EVERY,
+            ..Self::default()
+        }
+    }
+}
+
+impl NodeCore {
+    /// Whether calls to the BMC use the previous password.
+    #[must_use]
+    pub const fn uses_previous_password(&self) -> bool {
+        self.rotation.uses_previous
+    }
+
+    fn recorded_logins(&self) -> LoginReport {
+        LoginReport::of(self.record.logins.as_deref())
+    }
+
+    fn logins(&self) -> LoginReport {
+        let report = self.rotation.report.as_deref().cloned();
+        report.unwrap_or_else(|| self.recorded_logins())
+    }
+
+    fn set_logins(&mut self, report: LoginReport) {
+        let uses_previous = match report.stage {
+            None | Some(Stage::Untried) => false,
+            Some(Stage::InUse) => true,
+            // After the pause of a refusal both are tried again: some BMCs refuse a right password.
+            Some(Stage::Refused) => {
+                self.record.login_refused.is_some() && self.rotation.switched_at.is_none()
+            }
+        };
+        if uses_previous != self.rotation.uses_previous {
+            self.rotation.uses_previous = uses_previous;
+            self.rotation.outdated = self.contact.ticket();
+        }
+        self.rotation.report = (report != self.recorded_logins()).then(|| Box::new(report));
+    }
+
+    /// The change that brings the record up to date. It is added to whatever is proposed next.
+    pub(super) fn logins_change(&self) -> Option<NodeChange> {
+        self.rotation.report.clone().map(NodeChange::Logins)
+    }
+
+    /// Whether a user's request may cause a login after a refusal. It leaves one for new credentials.
+    pub(super) fn has_login_to_spare(&self, context: Context<'_>) -> bool {
+        let window = context.knobs.login_window;
+        budget_wait(self.logins().refused, 1, context.wall, window).is_none()
+    }
+
+    /// The record has changed.
+    pub(super) fn note_credentials(&mut self, now: Mono, is_reconfigured: bool) {
+        let mut report = self.logins();
+        let recorded = self.recorded_logins();
+        if report.index != recorded.index {
+            (report.index, report.stage) = (recorded.index, recorded.stage);
+        }
+        if is_reconfigured {
+            self.rotation.switched_at = None;
+            self.rotation.outdated = self.contact.ticket();
+            self.rotation.check_at = now + CHECK_EVERY;
+        }
+        self.set_logins(report);
+    }
+
+    /// Looks at the result of a call before the caller does. Returns what the caller gets, if anything.
+    pub(super) fn note_password(
+        &mut self,
+        context: Context<'_>,
+        ticket: Ticket,
+        mut result: Result<Answer, ReadError>,
+        out: &mut Vec<Effect>,
+    ) -> Option<Result<Answer, ReadError>> {
+        if context.level < logins::LEVEL {
+            return Some(result);
+        }
+        let is_current = ticket > self.rotation.outdated;
+        let is_repeated = match &result {
+            Ok(Answer::Power(_)) if is_current => {
+                self.accepted(out);
+                false
+            }
+            Err(ReadError::Bmc(BmcError::Refused { reason, .. })) => {
+                self.refused(context, reason, is_current, out)
+            }
+            Err(ReadError::Barred {
+                last: BmcError::Refused { .. },
+                ..
+            }) => {
+                let switched_at = self.rotation.switched_at.filter(|_| !is_current);
+                switched_at.is_some_and(|at| context.now.since(at) < SWITCH_TAKES)
+            }
+            _ => false,
+        };
+        if is_repeated {
+            if matches!(self.phase, Phase::Reading { ticket: asked, .. } if asked == ticket) {
+                self.rest(context.now);
+                return None;
+            }
+            let words = "the BMC has refused one password; baton tries the other one";
+            result = Err(ReadError::NoRoom(words.into()));
+        } else if result.is_err() {
+            // Also the refusal of a call for which nothing waits.
+            self.note_login(&result);
+        }
+        if self.rotation.check.take_if(|one| *one == ticket).is_none() {
+            return Some(result);
+        }
+        self.note_login(&result);
+        let since = self.record.previous_password().map(|one| one.since);
+        let is_early = since.is_some_and(|since| age(since, context.wall) < CHECK_OFTEN_FOR);
+        let interval = Self::interval_of(&self.record, context.knobs);
+        let is_silent = result.as_ref().is_err_and(ReadError::may_pass);
+        self.rotation.check_at = if is_early && !is_silent {
+            context.now + CHECK_EVERY.min(interval)
+        } else {
+            context.now + interval
+        };
+        None
+    }
+
+    /// The BMC has accepted the password in use.
+    fn accepted(&mut self, out: &mut Vec<Effect>) {
+        if self.record.logins.is_none() && self.rotation.report.is_none() {
+            return;
+        }
+        let mut report = self.logins();
+        (report.refused, report.reason) = Default::default();
+        if self.rotation.uses_previous {
+            report.stage = Some(Stage::InUse);
+        } else if report.stage.take().is_some() {
+            out.push(Effect::Note(Note::NewPasswordWorks));
+        }
+        self.rotation.switched_at = None;
+        self.rotation.wants_read |= self.failures > 0 || sync::needs_recovery(&self.record);
+        self.set_logins(report);
+    }
+
+    /// The BMC has refused a login. Returns whether the call is to be repeated.
+    fn refused(
+        &mut self,
+        context: Context<'_>,
+        reason: &str,
+        is_current: bool,
+        out: &mut Vec<Effect>,
+    ) -> bool {
+        let mut report = self.logins();
+        report.count(context.wall, reason);
+        let was_previous = self.rotation.uses_previous;
+        let is_repeated = match report.stage {
+            None => false,
+            Some(_) if !is_current => true,
+            Some(stage) => {
+                let switches = self.rotation.switched_at.is_none()
+                    && (was_previous || stage == Stage::Untried);
+                self.rotation.switched_at = switches.then_some(context.now);
+                report.stage = Some(if switches && !was_previous {
+                    out.push(Effect::Note(Note::UsesPreviousPassword));
+                    Stage::InUse
+                } else {
+                    Stage::Refused
+                });
+                switches
+            }
+        };
+        self.set_logins(report);
+        if is_repeated {
+            // This also closes the breaker that the refusal has opened in the pool.
+            out.push(Effect::ForgetBmc);
+            self.contact.forget();
+            self.login = Login::Doubtful;
+            self.rotation.wants_read = true;
+            self.rotation.check_at = context.now + CHECK_EVERY;
+        }
+        is_repeated
+    }
+
+    /// When the password in use is checked next. A session stays valid after the BMC's password has
+    /// changed, so power sync would not notice.
+    pub(super) fn password_check_due(&self) -> Option<Mono> {
+        let node = &self.record;
+        let is_wanted = node.previous_password().is_some()
+            && node.login_refused.is_none()
+            && (!node.maintenance || sync::needs_recovery(node));
+        (is_wanted && self.rotation.check.is_none()).then_some(self.rotation.check_at)
+    }
+
+    /// Called while the core is idle and the record is up to date.
+    pub(super) fn check_password(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        if std::mem::take(&mut self.rotation.wants_read) {
+            self.due = context.now;
+        }
+        if self.due > context.now
+            && self
+                .password_check_due()
+                .is_some_and(|at| at <= context.now)
+        {
+            self.contact.forget();
+            self.rotation.check = Some(self.contact.call(Call::LogIn, Priority::Sync, out));
+        }
+    }
+}

@@ -1,0 +1,375 @@
+//! A BMC does not respond: another conductor tries it, and the node moves if that succeeds (ADR 40).
+//!
+//! Nothing is written unless a failure here, a success there and another failure here follow each
+//! other. A BMC that restarts or is dead moves nothing.
+
+use super::{Context, Effect, NodeCore, Note, Phase, READ_LOST_AFTER, ReadError, Then, sync};
+use crate::command::NodeChange;
+use crate::env::Mono;
+use crate::ids::Ticket;
+use crate::machine::{Answer, BmcError, Call};
+use crate::node::detour::{self, Detour};
+use crate::node::interface::{Probed, Prober};
+use crate::node::work::{RETRY_AFTER, can_be_handed_over};
+use crate::pool::Priority;
+use crate::port::node::Reach;
+use std::time::Duration;
+
+/// Conductors that are asked after the first failure: two may share a broken route.
+const ROUND: usize = 2;
+
+/// A round is repeated this often if a conductor could not make its call.
+const REPEATS_MAX: u8 = 2;
+
+/// Afterwards one conductor is asked per so many failed calls: a dead rack gets a quarter more calls.
+const FAILURES_PER_PROBE: u32 = 4;
+
+/// Probes in a row that an avoided conductor must pass. One says little about a route that flaps.
+const PASSES_NEEDED: u8 = 2;
+
+/// The time between those probes if `power_failure_recovery_interval` is 0: the default of that.
+const RETURN_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The time since the BMC last responded to this conductor.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Outage {
+    step: Step,
+    /// Failed calls since the last probe.
+    failures: u32,
+    /// Probes so far. It selects the next conductor.
+    probes: usize,
+    /// Whether a round has ended in which each conductor made its call.
+    has_round: bool,
+    repeats: u8,
+}
+
+#[derive(Clone, Debug, Default)]
+enum Step {
+    /// For further failures.
+    #[default]
+    Waiting,
+    /// This many conductors are to be asked, one after another.
+    Due(usize),
+    /// One is asked, and so many are left.
+    Asking {
+        ticket: Ticket,
+        left: usize,
+        since: Mono,
+    },
+    /// `host` has reached the BMC, so this conductor tries once more.
+    Confirming {
+        host: Box<str>,
+        since: Mono,
+        read: Read,
+    },
+    /// The node is to move.
+    Moving(Box<str>),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Read {
+    At(Mono),
+    Sent(Ticket),
+}
+
+impl Read {
+    fn is_due(self, now: Mono) -> bool {
+        matches!(self, Self::At(at) if at <= now)
+    }
+}
+
+/// The way back to an avoided conductor.
+#[derive(Clone, Debug)]
+pub(super) struct Return {
+    probe: Read,
+    /// Selects the avoided conductor.
+    index: usize,
+    passes: u8,
+}
+
+impl NodeCore {
+    /// Looks at the result of a call. Returns whether nobody else waits for it.
+    pub(super) fn note_reach(
+        &mut self,
+        context: Context<'_>,
+        ticket: Ticket,
+        result: &Result<Answer, ReadError>,
+        rtt: Duration,
+    ) -> bool {
+        let mut is_own = false;
+        if let Some(Step::Confirming { read, .. }) = self.outage.as_mut().map(|one| &mut one.step)
+            && *read == Read::Sent(ticket)
+        {
+            // Unless the BMC was really called, which is found out below.
+            *read = Read::At(context.now + RETRY_AFTER);
+            is_own = true;
+        }
+        // A BMC may be slow at its sensors alone.
+        let counts = context.level >= detour::LEVEL && self.sensing_for(ticket).is_none();
+        match result {
+            Err(ReadError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
+                if counts =>
+            {
+                let outage = self.outage.get_or_insert_default();
+                outage.failed(is_own, context.now - rtt);
+            }
+            // A refusal, too, has come over a route that works.
+            Ok(Answer::Power(_))
+            | Err(ReadError::Bmc(BmcError::Refused { .. } | BmcError::Busy { .. })) => {
+                self.outage = None;
+            }
+            _ => {}
+        }
+        is_own
+    }
+
+    /// Power sync sets a fault after its next failure, so another conductor is asked now.
+    pub(super) fn ask_before_fault(&mut self) {
+        if let Some(outage) = &mut self.outage
+            && matches!(outage.step, Step::Waiting)
+        {
+            outage.step = Step::Due(1);
+        }
+    }
+
+    /// Whether another conductor is being asked, or has reached the BMC.
+    pub(super) fn awaits_second_opinion(&self) -> bool {
+        let step = self.outage.as_ref().map(|outage| &outage.step);
+        matches!(
+            step,
+            Some(Step::Asking { .. } | Step::Confirming { .. } | Step::Moving(_))
+        )
+    }
+
+    /// The response to [`Effect::Probe`].
+    pub(super) fn on_probed(
+        &mut self,
+        context: Context<'_>,
+        ticket: Ticket,
+        probed: Option<Probed>,
+        out: &mut Vec<Effect>,
+    ) {
+        if let Some(Reach::Refused(refusal)) = probed.as_ref().map(|probed| &probed.reach) {
+            let result = Err(ReadError::Bmc(refusal.into()));
+            self.note_password(context, ticket, result, out);
+        }
+        let has_reached = |probed: &Probed| probed.reach.has_reached();
+        let at = self.next_return_probe(context);
+        if let Some(way) = &mut self.returning
+            && way.probe == Read::Sent(ticket)
+        {
+            way.note(probed.as_ref().is_some_and(has_reached), at);
+            return;
+        }
+        let Some(outage) = &mut self.outage else {
+            return;
+        };
+        let left = match outage.step {
+            Step::Asking {
+                ticket: asked,
+                left,
+                ..
+            } if asked == ticket => left,
+            _ => return,
+        };
+        outage.step = match probed {
+            Some(probed) if has_reached(&probed) => Step::Confirming {
+                host: probed.host,
+                since: context.now,
+                read: Read::At(context.now),
+            },
+            Some(probed) => {
+                if probed.reach == Reach::Unknown && outage.repeats < REPEATS_MAX {
+                    (outage.has_round, outage.repeats) = (false, outage.repeats + 1);
+                }
+                if left > 0 && probed.others > ROUND - left {
+                    Step::Due(left)
+                } else {
+                    Step::Waiting
+                }
+            }
+            // The conductor is alone in its group. Asking again costs nothing.
+            None => {
+                outage.has_round = false;
+                Step::Waiting
+            }
+        };
+    }
+
+    /// Does what is due.
+    pub(super) fn follow_route(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        if !context.is_owner {
+            return;
+        }
+        let Some(mut outage) = self.outage.take() else {
+            self.follow_return(context, out);
+            return;
+        };
+        let now = context.now;
+        match &mut outage.step {
+            // The operator has decided, and has been told.
+            Step::Due(_) if self.is_pinned_here(context) && self.record.avoids(context.host) => {
+                outage.step = Step::Waiting;
+            }
+            Step::Due(count) => {
+                let (ticket, left) = (self.contact.ticket(), *count - 1);
+                out.push(Effect::Probe {
+                    ticket,
+                    prober: Prober::Other(outage.probes),
+                    is_urgent: self.record.is_locked(),
+                });
+                outage.has_round |= left > 0;
+                (outage.failures, outage.probes) = (0, outage.probes.wrapping_add(1));
+                let since = now;
+                outage.step = Step::Asking {
+                    ticket,
+                    left,
+                    since,
+                };
+            }
+            Step::Asking { since, .. } | Step::Confirming { since, .. }
+                if now.since(*since) >= READ_LOST_AFTER =>
+            {
+                outage.step = Step::Waiting;
+            }
+            Step::Confirming { read, .. } if read.is_due(now) => {
+                *read = Read::Sent(self.contact.call(Call::ReadPower, Priority::User, out));
+            }
+            Step::Moving(host) => self.move_away(context, host, out),
+            Step::Waiting | Step::Asking { .. } | Step::Confirming { .. } => {}
+        }
+        self.outage = Some(outage);
+    }
+
+    /// When [`Self::follow_route`] has something to do, unless a response comes first.
+    pub(super) fn route_due(&self, context: Context<'_>) -> Option<Mono> {
+        let read = match self.outage.as_ref().map(|outage| &outage.step) {
+            Some(Step::Confirming { read, .. }) => *read,
+            Some(_) => return None,
+            None => self.returning.as_ref()?.probe,
+        };
+        match read {
+            Read::At(at) if at > context.now => Some(at),
+            Read::At(_) | Read::Sent(_) => None,
+        }
+    }
+
+    /// The list of avoided conductors has changed, or the BMC is another one.
+    pub(super) fn restart_route(&mut self) {
+        (self.outage, self.returning) = (None, None);
+    }
+
+    fn is_pinned_here(&self, context: Context<'_>) -> bool {
+        self.record.pin.as_deref() == Some(context.host)
+    }
+
+    fn detour(&self) -> Detour {
+        self.record.detour.as_deref().cloned().unwrap_or_default()
+    }
+
+    fn is_free(&self, context: Context<'_>) -> bool {
+        matches!(self.phase, Phase::Idle) && !self.record.is_locked() && !self.is_held(context.now)
+    }
+
+    /// Gives the node away, with its work if the next conductor can continue that.
+    fn move_away(&mut self, context: Context<'_>, to: &str, out: &mut Vec<Effect>) {
+        let mut changes = Vec::new();
+        match std::mem::take(&mut self.phase) {
+            Phase::Working(work)
+                if can_be_handed_over(&self.record)
+                    && work.can_be_interrupted()
+                    && !self.is_pinned_here(context) =>
+            {
+                changes.push(NodeChange::ReleaseIntent(work.intent));
+                self.drop_work(&work, out);
+                // Else it would claim the lock that it has just released.
+                self.hold(context);
+            }
+            other => {
+                self.phase = other;
+                if !self.is_free(context) {
+                    return;
+                }
+            }
+        }
+        let detour = self.detour().after_move(context.host, to, context.wall);
+        changes.push(NodeChange::Detour(Box::new(detour)));
+        out.push(Effect::Note(Note::RouteBroken {
+            reached_by: to.into(),
+        }));
+        self.propose(None, changes, Then::Rest, out);
+    }
+
+    fn next_return_probe(&self, context: Context<'_>) -> Mono {
+        let shortest = context.knobs.recovery_interval.unwrap_or(RETURN_INTERVAL);
+        context.now + self.detour().probe_interval(shortest)
+    }
+
+    /// While the BMC responds here, the avoided conductors try it in turn.
+    fn follow_return(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let node = self.record.clone();
+        let Some(detour) = node.detour.as_ref().filter(|one| !one.avoided.is_empty()) else {
+            return;
+        };
+        let next = self.next_return_probe(context);
+        let is_free = self.is_free(context);
+        let way = self.returning.get_or_insert_with(|| {
+            Box::new(Return {
+                probe: Read::At(next),
+                index: 0,
+                passes: 0,
+            })
+        });
+        let Some((host, _)) = detour.avoided.get(way.index % detour.avoided.len()) else {
+            return;
+        };
+        if way.passes >= PASSES_NEEDED {
+            if is_free {
+                out.push(Effect::Note(Note::RouteRepaired { host: host.clone() }));
+                let change = NodeChange::Detour(Box::new(detour.without(host)));
+                self.propose(None, vec![change], Then::Rest, out);
+            }
+        } else if way.probe.is_due(context.now) {
+            if node.maintenance && !sync::needs_recovery(&node) || node.is_locked() {
+                way.probe = Read::At(next);
+            } else if &**host == context.host {
+                // It has the node all the same, and its own reads tell.
+                way.note(self.confirmed.is_some(), next);
+            } else {
+                let ticket = self.contact.ticket();
+                way.probe = Read::Sent(ticket);
+                out.push(Effect::Probe {
+                    ticket,
+                    prober: Prober::Host(host.clone()),
+                    is_urgent: false,
+                });
+            }
+        }
+    }
+}
+
+impl Outage {
+    /// A call that began at `started` got no response.
+    fn failed(&mut self, is_confirmation: bool, started: Mono) {
+        self.failures = self.failures.saturating_add(1);
+        match &self.step {
+            Step::Confirming { host, since, .. } if is_confirmation || started >= *since => {
+                self.step = Step::Moving(host.clone());
+            }
+            Step::Waiting if !self.has_round => self.step = Step::Due(ROUND),
+            Step::Waiting if self.failures >= FAILURES_PER_PROBE => self.step = Step::Due(1),
+            _ => {}
+        }
+    }
+}
+
+impl Return {
+    fn note(&mut self, has_passed: bool, next: Mono) {
+        self.probe = Read::At(next);
+        if has_passed {
+            self.passes += 1;
+        } else {
+            (self.passes, self.index) = (0, self.index.wrapping_add(1));
+        }
+    }
+}

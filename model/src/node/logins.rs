@@ -1,0 +1,143 @@
+//! What a record holds about logins at its BMC: the refused ones, and the previous password (ADR 41).
+
+use crate::ids::{LogIndex, WallMs};
+use crate::json::Json;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The feature level from which this is stored.
+pub const LEVEL: u32 = 3;
+
+/// The budget of a BMC: the most refused logins in a fraction of `auth_breaker_open`. By default, two
+/// in 75 s and three in 15 minutes. iDRAC and Supermicro lock after three in at most 60 s, and GB200
+/// after four in 600 s.
+const BUDGET: [(usize, u32); 2] = [(2, 12), (REFUSALS_KEPT, 1)];
+
+/// Older refusals do not matter to [`BUDGET`].
+const REFUSALS_KEPT: usize = 3;
+
+/// See the module. A node whose login works has none.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Logins {
+    /// When the BMC refused a login, since it last accepted one. The newest is the last.
+    pub refused: Vec<WallMs>,
+    /// The log entry that recorded the newest of them.
+    pub refused_index: LogIndex,
+    /// What the BMC said then.
+    pub reason: Box<str>,
+    /// The password that `driver_info` had before, until the new one has worked.
+    pub previous: Option<PreviousPassword>,
+}
+
+/// A password that was replaced in `driver_info`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PreviousPassword {
+    /// Its key in `driver_info` and its value. No response shows it.
+    pub entry: Json,
+    /// Which of the two passwords is used.
+    pub stage: Stage,
+    /// When the password in `driver_info` was last changed.
+    pub since: WallMs,
+    /// The log entry of that change.
+    pub index: LogIndex,
+}
+
+/// How far a change of the password is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Stage {
+    /// The new password is tried next.
+    Untried,
+    /// The BMC has refused the new password, so the previous one is used.
+    InUse,
+    /// The BMC has refused the previous password, so the new one is used.
+    Refused,
+}
+
+/// The part of [`Logins`] that the owner of the node decides.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct LoginReport {
+    /// Replaces [`Logins::refused`].
+    pub refused: Vec<WallMs>,
+    /// Replaces [`Logins::reason`].
+    pub reason: Box<str>,
+    /// The change of the password that `stage` is about. A later change is left alone.
+    pub index: LogIndex,
+    /// `None` once the new password has worked.
+    pub stage: Option<Stage>,
+}
+
+impl LoginReport {
+    /// The report that changes nothing.
+    #[must_use]
+    pub fn of(logins: Option<&Logins>) -> Self {
+        let previous = logins.and_then(|logins| logins.previous.as_ref());
+        Self {
+            refused: logins.map(|one| one.refused.clone()).unwrap_or_default(),
+            reason: logins.map(|one| one.reason.clone()).unwrap_or_default(),
+            index: previous.map_or(LogIndex(0), |previous| previous.index),
+            stage: previous.map(|previous| previous.stage),
+        }
+    }
+
+    /// Counts one more refused login.
+    pub fn count(&mut self, now: WallMs, reason: &str) {
+        self.reason = reason.into();
+        self.refused.push(now);
+        let over = self.refused.len().saturating_sub(REFUSALS_KEPT);
+        self.refused.drain(..over);
+    }
+}
+
+/// The time between two readings of wall clocks. A refusal from a clock that is far ahead is old too.
+pub(crate) const fn age(at: WallMs, now: WallMs) -> Duration {
+    Duration::from_millis(now.0.abs_diff(at.0))
+}
+
+/// How long it takes until the budget has room for a login and `reserve` more; `None` if it has.
+#[must_use]
+pub fn budget_wait(
+    refused: impl IntoIterator<Item = WallMs>,
+    reserve: usize,
+    now: WallMs,
+    window: Duration,
+) -> Option<Duration> {
+    let mut ages: Vec<Duration> = refused.into_iter().map(|at| age(at, now)).collect();
+    ages.sort();
+    let waits = BUDGET.into_iter().filter_map(|(max, fraction)| {
+        let oldest = ages.get(max.saturating_sub(reserve + 1))?;
+        (window / fraction).checked_sub(*oldest)
+    });
+    waits.max().filter(|wait| !wait.is_zero())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    const WINDOW: Duration = Duration::from_secs(900);
+
+    proptest! {
+        /// Whenever logins are wanted, those that get through stay below the vendors' thresholds.
+        #[test]
+        fn the_budget_is_below_the_lockout_thresholds(
+            pauses in prop::collection::vec((0..200_000u64, 0..2usize), 1..80),
+        ) {
+            let (mut now, mut report, mut all) = (0, LoginReport::default(), Vec::new());
+            for (pause, reserve) in pauses {
+                now += pause;
+                let wait = |report: &LoginReport, reserve| {
+                    budget_wait(report.refused.iter().copied(), reserve, WallMs(now), WINDOW)
+                };
+                if wait(&report, reserve).is_none() {
+                    report.count(WallMs(now), "HTTP 401");
+                    all.push(now);
+                    prop_assert!(reserve == 0 || wait(&report, 0).is_none());
+                }
+            }
+            prop_assert!(!all.is_empty());
+            prop_assert!(all.windows(3).all(|three| three[2] - three[0] > 60_000));
+            prop_assert!(all.windows(4).all(|four| four[3] - four[0] > 600_000));
+        }
+    }
+}
