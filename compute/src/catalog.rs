@@ -23,6 +23,22 @@ struct Endpoint {
     region_id: Option<String>,
 }
 
+impl Endpoint {
+    fn is_in_region(&self, options: &ComputeOptions) -> bool {
+        let wanted = &options.region;
+        wanted.is_none() || self.region_id == *wanted || self.region == *wanted
+    }
+}
+
+/// Whether the catalog shows that the region has no compute service. An empty one shows nothing.
+pub(crate) fn lacks_compute(catalog: &[Service], options: &ComputeOptions) -> bool {
+    let compute = catalog
+        .iter()
+        .filter(|service| service.service_type == "compute");
+    let mut endpoints = compute.flat_map(|service| &service.endpoints);
+    !catalog.is_empty() && !endpoints.any(|endpoint| endpoint.is_in_region(options))
+}
+
 /// The address of the wanted service: of the right type, name and region, under the first of the interfaces that there is.
 /// The error says what was looked for and what there is.
 pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<String, String> {
@@ -37,17 +53,11 @@ pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<
                 .is_none_or(|name| *name == service.name)
     });
     let candidates: Vec<&Endpoint> = services.flat_map(|service| &service.endpoints).collect();
-    let in_region = |endpoint: &&&Endpoint| {
-        let Some(region) = &options.region else {
-            return true;
-        };
-        endpoint.region_id.as_ref() == Some(region) || endpoint.region.as_ref() == Some(region)
-    };
     for interface in &options.interfaces {
         let interface = interface.strip_suffix("URL").unwrap_or(interface);
         let found = candidates
             .iter()
-            .filter(in_region)
+            .filter(|endpoint| endpoint.is_in_region(options))
             .find(|endpoint| endpoint.interface == interface);
         if let Some(found) = found {
             return Ok(found.url.clone());

@@ -18,6 +18,9 @@ const CINDER: Dialect = Dialect {
     name: "Cinder",
     version: "v3",
     microversion: Some("volume 3.44"),
+    transient_conflicts: &[],
+    // `attachment_deletion_allowed` in `volume/api.py`. Without a Nova it fails with HTTP 500.
+    asks_nova: true,
 };
 
 /// See the module.

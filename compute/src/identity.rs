@@ -31,6 +31,8 @@ pub(crate) struct Token {
     pub(crate) endpoint: String,
     /// The id of the project that it is scoped to.
     pub(crate) project: Option<String>,
+    /// The region has no Nova.
+    pub(crate) lacks_compute: bool,
     renew_at: Instant,
     ends_at: Instant,
 }
@@ -153,6 +155,7 @@ impl Identity {
             secret: Secret::new(secret.to_owned()),
             endpoint,
             project: body.token.project.map(|project| project.id),
+            lacks_compute: catalog::lacks_compute(&body.token.catalog, options),
             renew_at: asked + life.saturating_sub(RENEW_BEFORE.min(life / 4)),
             ends_at: asked + life,
         })

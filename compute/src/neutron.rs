@@ -16,6 +16,16 @@ const NEUTRON: Dialect = Dialect {
     name: "Neutron",
     version: "v2.0",
     microversion: None,
+    transient_conflicts: &[
+        // The ramdisks of other machines give their addresses and ports back.
+        "IpAddressGenerationFailure",
+        "IpAddressGenerationFailureAllSubnets",
+        "OverQuota",
+        // A concurrent request was faster.
+        "IpAddressAlreadyAllocated",
+        "PortBound",
+    ],
+    asks_nova: false,
 };
 
 /// The owner of ports for ramdisks, as Ironic calls it (`common/neutron.py`).

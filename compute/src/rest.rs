@@ -25,6 +25,10 @@ pub(crate) struct Dialect {
     pub(crate) version: &'static str,
     /// The header `OpenStack-API-Version`.
     pub(crate) microversion: Option<&'static str>,
+    /// The types of errors with HTTP 409 that may go away by themselves. Other conflicts are final.
+    pub(crate) transient_conflicts: &'static [&'static str],
+    /// Whether the service asks Nova before it deletes, unless the request has a service token.
+    pub(crate) asks_nova: bool,
 }
 
 /// See the module.
@@ -116,6 +120,8 @@ impl Rest {
             name,
             version,
             microversion,
+            transient_conflicts,
+            asks_nova,
         } = self.dialect;
         let make = |token: Option<&Token>| {
             let base = self.login.endpoint(token).trim_end_matches('/');
@@ -134,6 +140,10 @@ impl Rest {
             }
             if let Some(token) = token {
                 request = request.header("x-auth-token", token.secret.expose());
+                // Where there is a Nova, its check stays: it protects the volumes of its servers.
+                if asks_nova && method == "DELETE" && token.lacks_compute {
+                    request = request.header("x-service-token", token.secret.expose());
+                }
             }
             let body = if body.is_null() {
                 String::new()
@@ -163,11 +173,15 @@ impl Rest {
                 let error = told.as_object().and_then(|all| all.values().next());
                 let why = error.map_or("", |error| text(error.get("message").unwrap_or(error)));
                 let why: String = why.chars().take(WORDS_MAX).collect();
+                let kind = error.map_or("", |error| text(&error["type"]));
                 Err(AgentFailure {
                     text: format!("{name} refused {method} {path} with HTTP {status}: {why}")
                         .into(),
-                    // What is in the way may go: another port with the address, a full network.
-                    is_final: (400..500).contains(&status) && !matches!(status, 408 | 409 | 429),
+                    is_final: match status {
+                        409 => !transient_conflicts.contains(&kind),
+                        408 | 429 => false,
+                        _ => matches!(status, 400..=499 | 501),
+                    },
                 })
             }
         }

@@ -36,6 +36,8 @@ section! {
     insecure: bool = false;
     /// The media type of requests and answers, for a switch that wants another one than RFC 8040.
     content_type: String = "application/yang-data+json";
+    /// The switch has the untagged VLAN of a trunk in `access-vlan`, not in `native-vlan`, as SONiC does.
+    trunk_uses_access_vlan: bool = false;
 }
 
 /// The switches by their names.

@@ -12,6 +12,8 @@ use hyper::header::{self, HeaderMap};
 use hyper::{Method, Uri};
 use std::time::Duration;
 
+/// Shortest `Retry-After` that is believed: with 0, a busy BMC would be asked without a pause.
+const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
 /// Longest `Retry-After` that is believed; a BMC reboots within ten minutes.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// Shortest secret that is cut out of a BMC's words. Shorter ones would hit ordinary text and hide nothing.
@@ -208,7 +210,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
         .trim()
         .parse()
         .ok()?;
-    Some(Duration::from_secs(seconds).min(RETRY_AFTER_MAX))
+    Some(Duration::from_secs(seconds).clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX))
 }
 
 #[cfg(test)]
@@ -224,6 +226,7 @@ mod tests {
             retry_after(&headers)
         };
         assert_eq!(read(" 7 "), Some(Duration::from_secs(7)));
+        assert_eq!(read("0"), Some(RETRY_AFTER_MIN));
         assert_eq!(read("99999999999"), Some(RETRY_AFTER_MAX));
         for odd in ["-1", "soon", "", "Fri, 31 Dec 1999 23:59:59 GMT", "1e3"] {
             assert_eq!(read(odd), None, "{odd}");

@@ -8,6 +8,7 @@
 mod faults;
 mod networks;
 mod peers;
+mod volumes;
 
 use baton_compute::{ComputeOptions, NovaClient};
 use baton_compute_sim::{PASSWORD, Simulator, USER};

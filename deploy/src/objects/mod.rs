@@ -2,6 +2,7 @@
 //!
 //! baton only writes there, and signs addresses for reading. It never lists or deletes: objects expire in the store.
 
+mod refusal;
 mod s3;
 mod swift;
 

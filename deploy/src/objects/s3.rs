@@ -1,5 +1,6 @@
 //! [`S3`]: a folder in a bucket. Each request is a presigned address (AWS Signature Version 4, query parameters).
 
+use super::refusal::remedy;
 use crate::net::{escape, printable};
 use crate::signing::sign;
 use crate::web::{Web, WebAddress};
@@ -62,7 +63,10 @@ impl S3 {
         now: Timestamp,
     ) -> Result<(), String> {
         let address = self.presign(&Method::PUT, name, now, UPLOAD_LIFETIME)?;
-        let answer = self.web.send(Method::PUT, &address, content).await?;
+        let answer = self
+            .web
+            .send_with_retries(Method::PUT, &address, content)
+            .await?;
         let status = answer.response.status();
         if status.is_success() {
             return Ok(());
@@ -76,8 +80,9 @@ impl S3 {
             .and_then(|rest| rest.split('<').next());
         let code = printable(code.unwrap_or("no reason given"), CODE_CHARS_MAX);
         Err(format!(
-            "{} answers HTTP {status} ({code}); check [s3]",
-            self.folder
+            "{} answers HTTP {status} ({code}); {}",
+            self.folder,
+            remedy(status, "s3")
         ))
     }
 

@@ -1,5 +1,6 @@
 //! [`Swift`]: a container in OpenStack's object store (Object Storage API v1, and its middleware `tempurl`).
 
+use super::refusal::remedy;
 use crate::net::escape;
 use crate::signing::sign;
 use crate::web::{Web, WebAddress};
@@ -75,14 +76,17 @@ impl Swift {
             let address = below(&access.url, path)?;
             let answer = web
                 .with_access(&access)
-                .send(method.clone(), &address, content.clone())
+                .send_with_retries(method.clone(), &address, content.clone())
                 .await?;
             match answer.response.status() {
                 StatusCode::UNAUTHORIZED if refused.is_none() => refused = Some(access),
                 status if status.is_success() => {
                     return Ok((address, answer.response.headers().clone()));
                 }
-                status => return Err(format!("{address} answers HTTP {status}; check [swift]")),
+                status => {
+                    let remedy = remedy(status, "swift");
+                    return Err(format!("{address} answers HTTP {status}; {remedy}"));
+                }
             }
         }
     }

@@ -12,6 +12,34 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b
 /// What a message quotes of a switch's data: enough for a trunk with thirty VLANs.
 const QUOTE_MAX: usize = 250;
 
+/// How a switch describes the untagged VLAN of a trunk.
+#[derive(Clone, Copy, Debug)]
+enum Trunk {
+    /// As the model has it. `trunk-vlans` says what the trunk may carry, so it has this VLAN too.
+    NativeVlan,
+    /// As SONiC has it (sonic-mgmt-common, `sw_vlan.go`). `trunk-vlans` has only the tagged ones.
+    AccessVlan,
+}
+
+impl Trunk {
+    /// The leaf of the untagged VLAN, and the one that has to be unset.
+    const fn leaves(self) -> [&'static str; 2] {
+        match self {
+            Self::NativeVlan => ["native-vlan", "access-vlan"],
+            Self::AccessVlan => ["access-vlan", "native-vlan"],
+        }
+    }
+
+    /// `trunk-vlans`; `None` for an access port.
+    fn list(self, vlans: &PortVlans) -> Option<Vlans> {
+        let mut all = vlans.all();
+        if matches!(self, Self::AccessVlan) {
+            all.retain(|id| Some(*id) != vlans.native);
+        }
+        (!vlans.tagged.0.is_empty() && !all.is_empty()).then_some(Vlans(all))
+    }
+}
+
 /// Gives a port these VLANs and no others, and says whether that was a change. The VLANs of a port that the switch has
 /// in a link aggregation are those of the aggregation.
 pub(super) async fn set(
@@ -39,18 +67,23 @@ pub(super) async fn set(
         }
     };
     let path = format!("{parent}/openconfig-vlan:switched-vlan/config");
-    if has(&turn.get(&path).await?.unwrap_or_default(), vlans) {
+    let trunk = if turn.client.trunk_uses_access_vlan {
+        Trunk::AccessVlan
+    } else {
+        Trunk::NativeVlan
+    };
+    if has(&turn.get(&path).await?.unwrap_or_default(), vlans, trunk) {
         return Ok(false);
     }
     // A switch gets data in the form in which it sends them.
     let body = match member(&found, "ethernet") {
-        Value::Null => config(vlans),
-        _ => json!({"openconfig-vlan:config": config(vlans)}),
+        Value::Null => config(vlans, trunk),
+        _ => json!({"openconfig-vlan:config": config(vlans, trunk)}),
     };
     turn.put(&path, &body).await?;
     // A switch that merges in place of replacing would leave the machine in the VLANs of its former user.
     let now = turn.get(&path).await?.unwrap_or_default();
-    if has(&now, vlans) {
+    if has(&now, vlans, trunk) {
         return Ok(true);
     }
     let now = printable(&now.to_string(), QUOTE_MAX);
@@ -64,20 +97,19 @@ fn interface(name: &str) -> String {
     format!("openconfig-interfaces:interfaces/interface={key}")
 }
 
-fn config(vlans: &PortVlans) -> Value {
-    if vlans.tagged.0.is_empty() {
+fn config(vlans: &PortVlans, trunk: Trunk) -> Value {
+    let Some(list) = trunk.list(vlans) else {
         return json!({"interface-mode": "ACCESS", "access-vlan": vlans.native});
-    }
-    // The list says what the trunk may carry, so the native VLAN belongs to it.
-    let mut trunk = json!({"interface-mode": "TRUNK", "trunk-vlans": vlans.all()});
+    };
+    let mut config = json!({"interface-mode": "TRUNK", "trunk-vlans": list.0});
     if let Some(native) = vlans.native {
-        trunk["native-vlan"] = native.into();
+        config[trunk.leaves()[0]] = native.into();
     }
-    trunk
+    config
 }
 
 /// Whether `switched-vlan/config` has these VLANs and no others.
-fn has(answer: &Value, vlans: &PortVlans) -> bool {
+fn has(answer: &Value, vlans: &PortVlans, trunk: Trunk) -> bool {
     let leaf = |name| member(content(answer, "config"), name);
     // Switches show their default, VLAN 1, in leaves that nobody has set.
     let is = |name, wanted: Option<u16>| {
@@ -88,19 +120,19 @@ fn has(answer: &Value, vlans: &PortVlans) -> bool {
         };
         id == Some(u64::from(wanted.unwrap_or(1)))
     };
-    if vlans.tagged.0.is_empty() {
+    let Some(list) = trunk.list(vlans) else {
         return leaf("interface-mode") == "ACCESS" && is("access-vlan", vlans.native);
-    }
+    };
+    let [untagged, unset] = trunk.leaves();
     let items = leaf("trunk-vlans").as_array().into_iter().flatten();
     let items = items.map(|item| match item {
         Value::String(range) => range.replace("..", "-"),
         id => id.to_string(),
     });
     leaf("interface-mode") == "TRUNK"
-        && is("native-vlan", vlans.native)
-        // On SONiC, a trunk carries this one too.
-        && is("access-vlan", None)
-        && items.collect::<Vec<_>>().join(",").parse() == Ok(Vlans(vlans.all()))
+        && is(untagged, vlans.native)
+        && is(unset, None)
+        && items.collect::<Vec<_>>().join(",").parse() == Ok(list)
 }
 
 /// A member of an object, with or without the name of its module.
@@ -130,7 +162,7 @@ mod tests {
         let wanted = "trunk/allowed_vlans=5-7,9".parse().unwrap();
         let right =
             json!({"interface-mode": "TRUNK", "native-vlan": 1, "trunk-vlans": [9, "5..7"]});
-        assert!(has(&right, &wanted));
+        assert!(has(&right, &wanted, Trunk::NativeVlan));
         for (leaf, value) in [
             ("trunk-vlans", json!(["5..9"])),
             ("trunk-vlans", json!([])),
@@ -139,7 +171,7 @@ mod tests {
         ] {
             let mut wrong = right.clone();
             wrong[leaf] = value;
-            assert!(!has(&wrong, &wanted), "{wrong}");
+            assert!(!has(&wrong, &wanted, Trunk::NativeVlan), "{wrong}");
         }
     }
 }

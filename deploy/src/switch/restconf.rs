@@ -12,10 +12,10 @@ use baton_model::secret::Secret;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST};
-use hyper::{Method, Request, StatusCode};
+use hyper::{Method, Request, StatusCode, Uri};
 use rustls::pki_types::ServerName;
 use serde_json::Value;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, MutexGuard};
@@ -31,6 +31,11 @@ const LOGIN_PAUSE: Duration = Duration::from_secs(60);
 /// After a request without an answer: long enough that all who wait in line hear of it, in place of a timeout each.
 const SILENCE_PAUSE: Duration = Duration::from_secs(1);
 
+/// Names the root of the API (RFC 8040 §3.1).
+const HOST_META: &str = "/.well-known/host-meta";
+/// The root of a switch that names none.
+const DEFAULT_ROOT: &str = "/restconf";
+
 /// Until when a switch is not contacted, and why.
 type Pause = Option<(Instant, AgentFailure)>;
 
@@ -40,6 +45,10 @@ pub(super) struct Client {
     authority: String,
     tls: TlsConnector,
     media_type: String,
+    /// The root of the API, once the switch has been asked for it.
+    root: OnceLock<String>,
+    /// The option `trunk_uses_access_vlan`.
+    pub(super) trunk_uses_access_vlan: bool,
     password: Secret<String>,
     /// User and password in base64.
     login: Secret<String>,
@@ -66,6 +75,8 @@ impl Client {
             },
             tls: Arc::new(trust.with_no_client_auth()).into(),
             media_type: switch.content_type.clone(),
+            root: OnceLock::new(),
+            trunk_uses_access_vlan: switch.trunk_uses_access_vlan,
             login: Secret::new(STANDARD.encode(format!("{user}:{}", password.expose()))),
             password,
             timeout,
@@ -94,12 +105,16 @@ impl Client {
         body: String,
     ) -> Result<(StatusCode, Bytes), AgentFailure> {
         let at = &self.authority;
+        let accept = match path {
+            HOST_META => "application/xrd+xml",
+            _ => &self.media_type,
+        };
         let request = Request::builder()
             .method(method)
-            .uri(format!("/restconf/data/{path}"))
+            .uri(path)
             .header(HOST, at)
             .header(AUTHORIZATION, format!("Basic {}", self.login.expose()))
-            .header(ACCEPT, &self.media_type)
+            .header(ACCEPT, accept)
             .header(CONTENT_TYPE, &self.media_type)
             .body(Full::from(body))
             .map_err(|error| AgentFailure::never(format!("no request can be made: {error}")))?;
@@ -130,31 +145,52 @@ impl Client {
     /// What an answer means that is no success (RFC 8040 §7).
     fn failure(&self, status: StatusCode, body: &[u8]) -> AgentFailure {
         let errors: Value = serde_json::from_slice(body).unwrap_or_default();
-        let words = match errors["ietf-restconf:errors"]["error"][0]["error-message"].as_str() {
+        let error = &errors["ietf-restconf:errors"]["error"][0];
+        let words = match error["error-message"].as_str() {
             Some(words) => words.into(),
             None => String::from_utf8_lossy(body),
         };
         let words = words.replace(self.login.expose(), "***");
         let words = printable(&words.replace(self.password.expose(), "***"), WORDS_MAX);
         let text = format!("the switch answered {status}: {words}");
-        match status.as_u16() {
-            // 409: somebody else has locked the configuration.
-            408 | 409 | 429 | 500 | 502..=504 => AgentFailure::later(text),
+        match (status.as_u16(), error["error-tag"].as_str()) {
+            (409, Some("data-missing" | "data-exists")) => AgentFailure::never(text),
+            // The other tags of 409 say that the configuration is locked or in use.
+            (408 | 409 | 429 | 500 | 502..=504, _) => AgentFailure::later(text),
             _ => AgentFailure::never(text),
         }
     }
 }
 
-/// The right to talk to a switch. Paths begin below `/restconf/data/`.
+/// The path in the link `restconf` of a `host-meta` document, without a slash at its end. A host in
+/// the link is ignored: the login is for this switch only.
+fn root_in(document: &str) -> Option<String> {
+    fn attribute<'a>(tag: &'a str, name: &str) -> Option<&'a str> {
+        let mut parts = tag.split(['"', '\'']);
+        parts.find(|before| {
+            let key = before.trim_end().strip_suffix('=');
+            key.and_then(|key| key.split_whitespace().last()) == Some(name)
+        })?;
+        parts.next()
+    }
+    let mut tags = document.split('<');
+    let link = tags.find(|tag| attribute(tag, "rel") == Some("restconf"))?;
+    let href: Uri = attribute(link, "href")?.parse().ok()?;
+    let path = Some(href.path()).filter(|path| path.starts_with('/'))?;
+    Some(path.trim_end_matches('/').to_owned())
+}
+
+/// The right to talk to a switch. Paths begin below `data/` in the root of its API.
 pub(super) struct Turn<'a> {
-    client: &'a Client,
+    pub(super) client: &'a Client,
     pause: MutexGuard<'a, Pause>,
 }
 
 impl Turn<'_> {
     /// `None` if nothing is there.
     pub(super) async fn get(&mut self, path: &str) -> Result<Option<Value>, AgentFailure> {
-        match self.send(Method::GET, path, String::new()).await? {
+        let path = self.locate(path).await?;
+        match self.send(Method::GET, &path, String::new()).await? {
             (StatusCode::NOT_FOUND | StatusCode::NO_CONTENT, _) => Ok(None),
             (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(|error| {
                 AgentFailure::later(format!("the answer is not valid JSON: {error}"))
@@ -165,10 +201,31 @@ impl Turn<'_> {
 
     /// Replaces what is there.
     pub(super) async fn put(&mut self, path: &str, data: &Value) -> Result<(), AgentFailure> {
-        match self.send(Method::PUT, path, data.to_string()).await? {
+        let path = self.locate(path).await?;
+        match self.send(Method::PUT, &path, data.to_string()).await? {
             (status, _) if status.is_success() => Ok(()),
             (status, body) => Err(self.client.failure(status, &body)),
         }
+    }
+
+    /// The whole path of a data resource. The first call asks the switch for its root.
+    async fn locate(&mut self, path: &str) -> Result<String, AgentFailure> {
+        let client = self.client;
+        let root = match client.root.get() {
+            Some(root) => root,
+            None => {
+                let (status, body) = self.send(Method::GET, HOST_META, String::new()).await?;
+                if !status.is_success() && !client.failure(status, &body).is_final {
+                    // Some switches respond so to every unknown path. The next call asks again.
+                    return Ok(format!("{DEFAULT_ROOT}/data/{path}"));
+                }
+                let named = root_in(&String::from_utf8_lossy(&body));
+                client
+                    .root
+                    .get_or_init(|| named.unwrap_or_else(|| DEFAULT_ROOT.to_owned()))
+            }
+        };
+        Ok(format!("{root}/data/{path}"))
     }
 
     async fn send(
@@ -194,5 +251,40 @@ impl Turn<'_> {
         };
         *self.pause = Some((Instant::now() + pause, failure.clone()));
         Err(failure)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn the_root_is_the_path_of_the_link_for_restconf(
+            root in "(/[a-z]{1,8}){1,3}",
+            host in "(https://leaf1:6020)?",
+            quote in "['\"]",
+            space in "[ \n]{1,2}",
+            end in "/?",
+            is_rel_first: bool,
+        ) {
+            let mut attributes = [
+                format!("rel={quote}restconf{quote}"),
+                format!("href={quote}{host}{root}{end}{quote}"),
+            ];
+            if !is_rel_first {
+                attributes.reverse();
+            }
+            let link = attributes.join(&space);
+            let document = format!("<XRD><Link rel='author' href='/us'/><Link{space}{link}/></XRD>");
+            prop_assert_eq!(root_in(&document), Some(root));
+        }
+
+        #[test]
+        fn any_root_is_a_path(href in ".{0,12}") {
+            let root = root_in(&format!("<Link rel='restconf' href='{href}'/>"));
+            prop_assert!(root.is_none_or(|root| root.is_empty() || root.starts_with('/')));
+        }
     }
 }

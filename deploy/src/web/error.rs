@@ -15,7 +15,7 @@ pub struct WebError {
     pub is_cut: bool,
     /// The status, if the server answered with one that is no success.
     pub status: Option<u16>,
-    /// How the server wants clients to log in (`WWW-Authenticate`).
+    /// How the server wants clients to log in: one `WWW-Authenticate` header in each line.
     pub challenge: Option<Box<str>>,
     /// The server speaks no TLS, or has a certificate that is not trusted.
     pub is_tls: bool,

@@ -42,6 +42,8 @@ const ADDRESSES_MAX: usize = 4;
 /// The first pause before a server is asked again. It doubles each time, up to the longest.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// How long an object store is retried: four attempts, and a client of the API waits meanwhile.
+const STORE_PATIENCE: Duration = Duration::from_secs(10);
 /// How often a whole file is fetched, if its server cannot continue a transfer or gets another file meanwhile.
 pub(crate) const FETCHES_MAX: u32 = 3;
 
@@ -121,7 +123,7 @@ impl Web {
         }
     }
 
-    /// A client of a service that the operator names, which may be on this machine.
+    /// A client of an object store. The operator names it, so it may be on this machine.
     pub(crate) fn of_operator(tls: ClientConfig) -> Self {
         Self::new(WebOptions {
             reach: Reach {
@@ -129,6 +131,7 @@ impl Web {
                 ..Reach::default()
             },
             tls: Some(Arc::new(tls)),
+            patience: STORE_PATIENCE,
             ..WebOptions::default()
         })
     }
@@ -166,12 +169,35 @@ impl Web {
         address: &WebAddress,
         body: Bytes,
     ) -> Result<HttpAnswer, String> {
-        let length = body.len().into();
-        let mut request = Request::new(Full::new(body));
-        *request.method_mut() = method;
-        request.headers_mut().insert(header::CONTENT_LENGTH, length);
-        let answer = self.ask(address, address, request).await;
-        answer.map_err(|(Miss::Passing(error) | Miss::Final(error))| error.reason.into())
+        let answer = self.ask(address, address, request(method, body)).await;
+        answer.map_err(|miss| miss.into_error().reason.into())
+    }
+
+    /// [`Self::send`] for an idempotent request, which is retried while the server is busy or away.
+    pub(crate) async fn send_with_retries(
+        &self,
+        method: Method,
+        address: &WebAddress,
+        body: Bytes,
+    ) -> Result<HttpAnswer, String> {
+        let attempt = || async {
+            let request = request(method.clone(), body.clone());
+            Ok((Box::pin(self.ask(address, address, request)).await?, ()))
+        };
+        let (answer, ()) = self
+            .retry(address, attempt)
+            .await
+            .map_err(|error| error.reason)?;
+        Ok(answer)
+    }
+
+    /// The challenges with which a server refuses a file, if it does. One attempt.
+    pub(crate) async fn challenges(&self, address: &WebAddress) -> Option<Box<str>> {
+        let first_byte = [(header::RANGE, HeaderValue::from_static("bytes=0-0"))];
+        let answer = self
+            .follow(address, &HeaderMap::from_iter(first_byte))
+            .await;
+        challenges(&answer.ok()?.0)
     }
 
     /// Opens a file. Its bytes are taken as they are stored: a server may call a file that ends in `.gz` encoded, although it
@@ -184,16 +210,8 @@ impl Web {
         let (answer, paths) = self.insist(address, &HeaderMap::new()).await?;
         let status = answer.response.status();
         if status != StatusCode::OK {
-            // A server that a redirect has led to must not say where a login is sent.
-            let challenge = answer
-                .response
-                .headers()
-                .get(header::WWW_AUTHENTICATE)
-                .filter(|_| paths.len() == 1);
             return Err(WebError {
-                challenge: challenge
-                    .and_then(|text| text.to_str().ok())
-                    .map(Into::into),
+                challenge: challenges(&answer),
                 ..WebError::of_status(address, status)
             });
         }
@@ -229,33 +247,47 @@ impl Web {
         Ok(all.freeze())
     }
 
-    /// Asks until the server has time, as far as patience goes.
+    /// Asks for a file until the server has time, as far as patience goes.
     async fn insist(
         &self,
         address: &WebAddress,
         headers: &HeaderMap,
     ) -> Result<(HttpAnswer, Vec<String>), WebError> {
+        let (answer, paths) = self
+            .retry(address, || self.follow(address, headers))
+            .await?;
+        match answer.response.status() {
+            status if is_busy(status) => Err(WebError::of_status(address, status)),
+            _ => Ok((answer, paths)),
+        }
+    }
+
+    /// Repeats `attempt` while the server is busy or away. The result is that of the last one.
+    async fn retry<T, F: Future<Output = Result<(HttpAnswer, T), Miss>>>(
+        &self,
+        address: &WebAddress,
+        attempt: impl Fn() -> F,
+    ) -> Result<(HttpAnswer, T), WebError> {
         let begun = Instant::now();
-        let mut pause = PAUSE_MIN;
+        let mut backoff = PAUSE_MIN;
         loop {
-            let (error, after) = match self.follow(address, headers).await {
-                Ok((answer, paths)) => match is_busy(&answer) {
-                    None => return Ok((answer, paths)),
-                    Some(after) => {
-                        let status = answer.response.status();
-                        (WebError::of_status(address, status), after)
-                    }
-                },
-                Err(Miss::Final(error)) => return Err(error),
-                Err(Miss::Passing(error)) => (error, None),
+            let result = attempt().await;
+            let (error, pause) = match &result {
+                Ok((answer, _)) if is_busy(answer.response.status()) => (
+                    WebError::of_status(address, answer.response.status()),
+                    // A server may ask for a longer pause, but not for a shorter one.
+                    backoff.max(retry_after(answer)),
+                ),
+                Err(Miss::Passing(error)) => (error.clone(), backoff),
+                Ok(_) | Err(Miss::Final(_)) => return result.map_err(Miss::into_error),
             };
-            let after = after.unwrap_or(pause);
-            if begun.elapsed() + after > self.options.patience {
-                return Err(error);
+            if begun.elapsed() + pause > self.options.patience {
+                return result.map_err(Miss::into_error);
             }
-            tracing::info!(%error, seconds = after.as_secs(), "asking a server for a file again");
-            tokio::time::sleep(after).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            drop(result);
+            tracing::info!(%error, seconds = pause.as_secs(), "retrying a request to a server");
+            tokio::time::sleep(pause).await;
+            backoff = (backoff * 2).min(PAUSE_MAX);
         }
     }
 
@@ -271,11 +303,18 @@ impl Web {
         for _ in 0..=self.options.redirects_max {
             let mut request = Request::default();
             request.headers_mut().clone_from(headers);
-            let answer = Box::pin(self.ask(address, &at, request)).await?;
+            let mut answer = Box::pin(self.ask(address, &at, request)).await?;
             let status = answer.response.status();
             let location = answer.response.headers().get(header::LOCATION);
             let location = location.filter(|_| status.is_redirection());
             let Some(location) = location else {
+                if endpoint(&at.uri()) != endpoint(&address.uri()) {
+                    // Another server must not say where the login for this one is sent.
+                    answer
+                        .response
+                        .headers_mut()
+                        .remove(header::WWW_AUTHENTICATE);
+                }
                 return Ok((answer, paths));
             };
             let next = location
@@ -428,17 +467,40 @@ enum Miss {
     Final(WebError),
 }
 
-/// Whether a server has no time now; then, when it wants to be asked again, if it says so in seconds (RFC 9110 §10.2.3).
-fn is_busy(answer: &HttpAnswer) -> Option<Option<Duration>> {
-    let status = answer.response.status();
-    let is_busy = status.is_server_error()
-        || matches!(
-            status,
-            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
-        );
+impl Miss {
+    fn into_error(self) -> WebError {
+        let (Self::Passing(error) | Self::Final(error)) = self;
+        error
+    }
+}
+
+fn request(method: Method, body: Bytes) -> Request<Full<Bytes>> {
+    let length = body.len().into();
+    let mut request = Request::new(Full::new(body));
+    *request.method_mut() = method;
+    request.headers_mut().insert(header::CONTENT_LENGTH, length);
+    request
+}
+
+/// Whether the same request may succeed later. 498 is the rate limit of Swift; 501 and 505 say that
+/// the server never supports the request.
+pub(crate) fn is_busy(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 408 | 429 | 498 | 500 | 502..=504 | 506..)
+}
+
+/// `Retry-After` in seconds (RFC 9110 §10.2.3); zero without it.
+fn retry_after(answer: &HttpAnswer) -> Duration {
     let after = answer.response.headers().get(header::RETRY_AFTER);
-    let after = after.and_then(|after| after.to_str().ok()?.trim().parse().ok());
-    is_busy.then(|| after.map(|seconds: u32| Duration::from_secs(seconds.into())))
+    let seconds = after.and_then(|after| after.to_str().ok()?.trim().parse::<u32>().ok());
+    Duration::from_secs(seconds.unwrap_or(0).into())
+}
+
+/// The `WWW-Authenticate` headers of a refusal, one in each line.
+fn challenges(answer: &HttpAnswer) -> Option<Box<str>> {
+    let headers = answer.response.headers().get_all(header::WWW_AUTHENTICATE);
+    let lines: Vec<_> = headers.iter().filter_map(|one| one.to_str().ok()).collect();
+    let is_refusal = answer.response.status().is_client_error();
+    (is_refusal && !lines.is_empty()).then(|| lines.join("\n").into())
 }
 
 /// Why there is no connection.

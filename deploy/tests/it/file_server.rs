@@ -34,6 +34,8 @@ pub(crate) enum Page {
     Encoded(Bytes),
     /// For whoever shows this token.
     Guarded(&'static str, Box<Page>),
+    /// For whoever shows this token. Others get these `WWW-Authenticate` headers.
+    Challenging(&'static str, Vec<String>, Box<Page>),
     /// Another thing at each request; the last one stays.
     Changing(Vec<Page>),
 }
@@ -130,6 +132,7 @@ async fn answer(
             } else {
                 Page::Busy(401, 0)
             }),
+            Some(Page::Challenging(token, _, inner)) if asked.token == token => Some(*inner),
             page => break tell(stream.get_mut(), page, &asked).await,
         };
     }
@@ -171,6 +174,13 @@ async fn tell(stream: &mut TcpStream, page: Option<Page>, asked: &Asked) -> std:
             let headers = format!("Retry-After: {seconds}\r\nContent-Length: 0\r\n");
             let status = format!("{status} Later");
             stream.write_all(head(&status, &headers).as_bytes()).await
+        }
+        Some(Page::Challenging(_, challenges, _)) => {
+            let challenges = challenges.join("\r\nWWW-Authenticate: ");
+            let headers = format!("WWW-Authenticate: {challenges}\r\nContent-Length: 0\r\n");
+            stream
+                .write_all(head("401 Unauthorized", &headers).as_bytes())
+                .await
         }
         Some(Page::Changing(_) | Page::Guarded(..)) => unreachable!("they were opened above"),
         Some(Page::Promise(bytes)) => {

@@ -14,6 +14,7 @@ mod images;
 mod kinds;
 mod real_agent;
 mod registry;
+mod retries;
 mod rig;
 mod served;
 mod switches;

@@ -303,3 +303,58 @@ async fn a_registry_that_sends_nonsense_is_named() {
         refused(rig.prepare(json!({ "image_source": source })).await, words);
     }
 }
+
+#[tokio::test]
+async fn a_challenge_counts_wherever_the_registry_itself_sends_it() {
+    let token = Page::File(json!({ "token": "t" }).to_string().into());
+    let service = FileServer::start([("/token", Page::Guarded(BASIC, Box::new(token)))]).await;
+    let realm = service.url("/token");
+    let guarded = |page| {
+        let bearer = format!("Bearer realm=\"{realm}\",scope=\"repository:new:pull\"");
+        Page::Challenging(
+            "Bearer t",
+            vec!["Negotiate YQ==".to_owned(), bearer],
+            Box::new(page),
+        )
+    };
+    let digest = format!("sha256:{}", sha256(&disk()));
+    let manifest = Page::File(
+        json!({ "layers": [{ "digest": digest }] })
+            .to_string()
+            .into(),
+    );
+    let stranger = FileServer::start([("/", guarded(manifest.clone()))]).await;
+    let registry = FileServer::start([
+        ("/v2/a/manifests/guarded", guarded(manifest.clone())),
+        ("/v2/a/manifests/open", manifest),
+        (
+            "/v2/a/manifests/moved",
+            Page::Redirect("/v2/a/manifests/guarded".to_owned()),
+        ),
+        (
+            "/v2/a/manifests/elsewhere",
+            Page::Redirect(stranger.url("/")),
+        ),
+        (
+            &*format!("/v2/a/blobs/{digest}").leak(),
+            guarded(Page::File(disk())),
+        ),
+    ])
+    .await;
+    let options = OciSection {
+        permit_fallback_to_http_transport: true,
+        ..OciSection::default()
+    };
+    let info = |tag: &str| json!({ "image_source": format!("oci://{}/a:{tag}", registry.address), "image_pull_secret": LOGIN });
+
+    refused(
+        rig(&options, true).prepare(info("elsewhere")).await,
+        "refuses access",
+    );
+    assert!(service.seen().is_empty());
+    for tag in ["guarded", "open", "moved"] {
+        let image = rig(&options, true).prepare(info(tag)).await;
+        assert_eq!(image.expect(tag).sha256(), sha256(&disk()));
+    }
+    assert_eq!(service.seen(), ["/token?scope=repository%3Anew%3Apull"; 3]);
+}

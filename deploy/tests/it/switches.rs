@@ -88,6 +88,43 @@ async fn ports_have_the_vlans_that_are_wanted_and_no_others() {
 }
 
 #[tokio::test]
+async fn the_root_of_the_api_is_the_one_that_the_switch_names_or_the_usual_one() {
+    let mut peer = Peer::start();
+    for (dialect, wanted, vlan) in [("moved", Instance, 100), ("bare", Nothing, 999)] {
+        peer.inject(dialect);
+        let switches = open(&peer, "");
+        switches.connect(&machine(&[1]), wanted).await.unwrap();
+        assert_eq!(peer.report()["Eth1/1"], access(vlan));
+    }
+}
+
+#[tokio::test]
+async fn sonic_gets_the_untagged_vlan_of_a_trunk_as_access_vlan() {
+    let mut peer = Peer::start();
+    peer.inject("sonic");
+    let trunk = |allowed: &[u16]| Machine {
+        ports: vec![port(
+            1,
+            &json!({"mode": "trunk", "native_vlan": 100, "allowed_vlans": allowed}),
+        )],
+        ..machine(&[])
+    };
+    fails(
+        open(&peer, "").connect(&trunk(&[101]), Instance).await,
+        "but the port now has",
+    );
+    let switches = open(&peer, "trunk_uses_access_vlan = true");
+    for allowed in [&[100, 101][..], &[101], &[100]] {
+        switches.connect(&trunk(allowed), Instance).await.unwrap();
+    }
+    let tagged = json!({"interface-mode": "TRUNK", "access-vlan": 100, "trunk-vlans": [101]});
+    assert_eq!(
+        peer.report()["writes"].as_array().unwrap()[1..],
+        [tagged, access(100)]
+    );
+}
+
+#[tokio::test]
 async fn work_has_its_network_and_a_node_may_name_its_own() {
     use ProvisionState::{Cleaning, Rescuing};
     let mut peer = Peer::start();
@@ -208,6 +245,10 @@ async fn work_waits_for_what_may_pass_and_fails_at_the_rest() {
     let connect = || switches.connect(&machine, Instance);
     peer.inject("locked");
     waits(connect().await, "locked, try again with Basic ***");
+    peer.inject("lock-denied");
+    waits(connect().await, "it is lock-denied");
+    peer.inject("data-missing");
+    fails(connect().await, "it is data-missing");
     peer.inject("half");
     waits(connect().await, "not valid JSON");
     peer.inject("huge");

@@ -66,9 +66,36 @@ class Switch:
         self.fault = "none"
         self.requests = 0
         self.writes: list[Any] = []
+        self.sonic: dict[str, Any] = {}
+
+    def answer_as_sonic(self, method: str, body: str) -> tuple[int, bytes]:
+        """One port, as `sw_vlan.go` of sonic-mgmt-common treats it: it reads two leaves, and derives the mode."""
+        if method == "GET":
+            return 200, json.dumps({"openconfig-vlan:config": self.sonic}).encode()
+        config = json.loads(body)["openconfig-vlan:config"]
+        if config.get("trunk-vlans") == []:
+            return 500, b"empty trunk vlans"
+        untagged = config.get("access-vlan")
+        tagged = [vlan for vlan in config.get("trunk-vlans", []) if vlan != untagged]
+        leaves = {"interface-mode": "TRUNK" if tagged else "ACCESS", "access-vlan": untagged, "trunk-vlans": tagged}
+        self.sonic = {name: value for name, value in leaves.items() if value}
+        self.writes.append(self.sonic)
+        return 204, b""
 
     def answer(self, method: str, path: str, body: str) -> tuple[int, bytes]:
+        root = "/top/restconf" if self.fault == "moved" else "/restconf"
+        if path == "/.well-known/host-meta" and self.fault not in ("silent", "bare"):
+            link = f"<Link rel='restconf' href='{root}'/>"
+            return 200, f"<XRD xmlns='http://docs.oasis-open.org/ns/xri/xrd-1.0'>{link}</XRD>".encode()
+        if not path.startswith(root) and self.fault != "silent":
+            return 404, b""
+        path = path.removeprefix("/top")
         match self.fault, method:
+            case "sonic", _ if VLAN in path:
+                return self.answer_as_sonic(method, body)
+            case "lock-denied" | "data-missing", "PUT":
+                error = {"error-type": "application", "error-tag": self.fault, "error-message": f"it is {self.fault}"}
+                return 409, json.dumps({"ietf-restconf:errors": {"error": [error]}}).encode()
             case "locked", "PUT":
                 return 409, f"locked, try again with {LOGIN}".encode()
             case "forgets", "PUT":

@@ -35,15 +35,15 @@ impl Login {
         })
     }
 
-    /// The entry for `host` in `[oci]authentication_config`.
-    pub(super) async fn of_file(path: &Path, host: &str) -> Result<Option<Self>, String> {
+    /// The entry for `image` in `[oci]authentication_config`.
+    pub(super) async fn of_file(path: &Path, image: &Reference) -> Result<Option<Self>, String> {
         let wrong = |reason: String| format!("[oci]authentication_config cannot be read: {reason}");
         let text = tokio::fs::read(path)
             .await
             .map_err(|error| wrong(error.to_string()))?;
         let file: Value =
             serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
-        Ok(file["auths"][host]["auth"].as_str().map(Self::read))
+        Ok(entry(&file, image).map(Self::read))
     }
 
     /// Takes `user:password`, the same in base64, or a secret without a user.
@@ -61,7 +61,35 @@ impl Login {
     }
 }
 
-/// The client that meets the `challenge` (`WWW-Authenticate`) with which `registry` has refused `web`.
+/// The `auth` of the most specific key that covers `image` (containers-auth.json(5)).
+fn entry<'a>(file: &'a Value, image: &Reference) -> Option<&'a str> {
+    let wanted = format!("{}/", image.repository);
+    let covering = file["auths"]
+        .as_object()?
+        .iter()
+        .filter_map(|(key, entry)| {
+            // Docker writes URLs, whose path is the version of its API and no namespace.
+            let (host, namespace) = match key.split_once("://") {
+                Some((_, url)) => (url.split('/').next()?, ""),
+                None => key.split_once('/').unwrap_or((key, "")),
+            };
+            let covers = registry_name(host) == registry_name(&image.host)
+                && (namespace.is_empty() || wanted.starts_with(&format!("{namespace}/")));
+            let rank = (namespace.len(), *key == *image.host);
+            covers.then_some((rank, entry["auth"].as_str()?))
+        });
+    covering.max_by_key(|(rank, _)| *rank).map(|(_, auth)| auth)
+}
+
+/// Docker Hub has three host names.
+fn registry_name(host: &str) -> String {
+    match &*host.to_ascii_lowercase() {
+        "index.docker.io" | "registry-1.docker.io" => "docker.io".to_owned(),
+        other => other.to_owned(),
+    }
+}
+
+/// The client that meets the `challenge` ([`crate::web::WebError::challenge`]) with which `registry` has refused `web`.
 pub(super) async fn answer(
     web: &Web,
     registry: &WebAddress,
@@ -73,9 +101,9 @@ pub(super) async fn answer(
         Some(login) => web.with_header("authorization", &format!("Basic {}", login.0.expose())),
         None => web.clone(),
     };
-    let challenges = http_auth::parse_challenges(challenge).unwrap_or_default();
-    let Some(bearer) = challenges
-        .iter()
+    let Some(bearer) = challenge
+        .lines()
+        .flat_map(|header| http_auth::parse_challenges(header).unwrap_or_default())
         .find(|one| one.scheme.eq_ignore_ascii_case("bearer"))
     else {
         return Ok(basic);
@@ -87,9 +115,12 @@ pub(super) async fn answer(
             .find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.to_unescaped())
     };
+    // After a redirect, the repository has another name.
+    let scope =
+        parameter("scope").unwrap_or_else(|| format!("repository:{}:pull", image.repository));
     let query = form_urlencoded::Serializer::new(String::new())
         .extend_pairs(parameter("service").map(|service| ("service", service)))
-        .append_pair("scope", &format!("repository:{}:pull", image.repository))
+        .extend_pairs(scope.split(' ').map(|scope| ("scope", scope)))
         .finish();
     let realm = parameter("realm").unwrap_or_default();
     let sign = if realm.contains('?') { '&' } else { '?' };
@@ -107,4 +138,53 @@ pub(super) async fn answer(
     let token = answer["token"].as_str().or(answer["access_token"].as_str());
     let token = token.ok_or_else(|| format!("the answer of {service} has no token"))?;
     Ok(web.with_header("authorization", &format!("Bearer {token}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use serde_json::json;
+
+    /// The key that is chosen for `image`.
+    fn chosen(keys: &[&str], image: &str) -> Option<String> {
+        let auths: Value = keys
+            .iter()
+            .map(|key| (*key, json!({"auth": key})))
+            .collect();
+        let image = Reference::parse(image).unwrap();
+        entry(&json!({"auths": auths}), &image).map(str::to_owned)
+    }
+
+    #[test]
+    fn the_most_specific_key_of_podman_or_docker_is_chosen() {
+        let hub = "https://index.docker.io/v1/";
+        let keys = [
+            "r.example",
+            "https://r.example",
+            "r.example/os",
+            "r.example/os/debian",
+            hub,
+        ];
+        for (image, key) in [
+            ("r.example/os/debian:13", Some("r.example/os/debian")),
+            ("r.example/os/alma", Some("r.example/os")),
+            ("r.example/osx/debian", Some("r.example")),
+            ("registry-1.docker.io/os/debian", Some(hub)),
+            ("r.example:5000/os/debian", None),
+        ] {
+            assert_eq!(chosen(&keys, image).as_deref(), key, "{image}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_login_is_used_only_below_its_key(
+            key in "[ab]{1,2}(/[ab]{1,2}){0,2}",
+            image in "[ab]{1,2}(/[ab]{1,2}){1,3}",
+        ) {
+            let is_below = Path::new(&image).starts_with(&key);
+            prop_assert_eq!(chosen(&[&key], &image).is_some(), is_below);
+        }
+    }
 }

@@ -85,6 +85,7 @@ impl Registries {
         let mut session = Session {
             web: self.web.clone(),
             scheme: "https",
+            has_logged_in: false,
         };
         let mut version = image.version.clone();
         for _ in 0..DEPTH_MAX {
@@ -102,6 +103,12 @@ impl Registries {
             };
             let checksum = digest(&layer.digest).ok_or(NO_DIGEST)?;
             let address = image.address(session.scheme, "blobs", &layer.digest);
+            // A registry may show manifests to everybody, and guard only the files.
+            if !session.has_logged_in
+                && let Some(challenge) = session.web.challenges(&address).await
+            {
+                session.web = self.log_in(&address, &challenge, image, node).await?;
+            }
             return Ok(Blob {
                 web: session.web,
                 address,
@@ -109,6 +116,21 @@ impl Registries {
             });
         }
         Err("its index leads only to further indexes".to_owned())
+    }
+
+    /// The client that meets the challenge of the registry at `address`.
+    async fn log_in(
+        &self,
+        address: &WebAddress,
+        challenge: &str,
+        image: &Reference,
+        node: &NodeRecord,
+    ) -> Result<Web, String> {
+        let login = match (Login::of_node(node), &self.options.authentication_config) {
+            (None, Some(path)) => Login::of_file(path, image).await?,
+            (login, _) => login,
+        };
+        login::answer(&self.web, address, challenge, image, login).await
     }
 
     /// Reads a manifest, and logs in if the registry asks for it.
@@ -130,13 +152,8 @@ impl Registries {
                     challenge: Some(challenge),
                     ..
                 }) if !has_logged_in => {
-                    let login = match (Login::of_node(node), &self.options.authentication_config) {
-                        (None, Some(path)) => Login::of_file(path, &image.host).await?,
-                        (login, _) => login,
-                    };
-                    session.web =
-                        login::answer(&self.web, &address, &challenge, image, login).await?;
-                    has_logged_in = true;
+                    session.web = self.log_in(&address, &challenge, image, node).await?;
+                    (has_logged_in, session.has_logged_in) = (true, true);
                 }
                 Err(error) => return Err(explain(&error)),
             }
@@ -159,6 +176,7 @@ impl Registries {
 struct Session {
     web: Web,
     scheme: &'static str,
+    has_logged_in: bool,
 }
 
 fn explain(error: &WebError) -> String {

@@ -36,7 +36,7 @@ fn habits() -> impl Strategy<Value = Habits> {
 
 /// The response of a switch whose port has these VLANs.
 fn response(port: &PortVlans, habits: Habits) -> Value {
-    let mut leaves = config(port);
+    let mut leaves = config(port, Trunk::NativeVlan);
     if habits.uses_ranges && !port.tagged.0.is_empty() {
         let ranges = Vlans(port.all()).to_string().replace('-', "..");
         leaves["trunk-vlans"] = ranges.split(',').rev().collect();
@@ -74,8 +74,8 @@ proptest! {
     ) {
         let carried = |port: &PortVlans| (port.tagged.0.is_empty(), port.native.unwrap_or(1), port.all());
         let response = response(&actual, habits);
-        prop_assert_eq!(has(&response, &wanted), carried(&actual) == carried(&wanted), "{}", response);
-        prop_assert!(has(&response, &actual), "{}", response);
+        prop_assert_eq!(has(&response, &wanted, Trunk::NativeVlan), carried(&actual) == carried(&wanted), "{}", response);
+        prop_assert!(has(&response, &actual, Trunk::NativeVlan), "{}", response);
     }
 
     #[test]

@@ -1,0 +1,100 @@
+//! The end of an attachment, against the rules of `attachment_deletion_allowed` in Cinder's
+//! `volume/api.py`.
+
+use baton_compute::{CinderClient, ComputeOptions, ServiceLogin};
+use baton_config::sections::CinderSection;
+use baton_model::ids::NodeId;
+use baton_model::json::Json;
+use baton_model::machine::AgentFailure;
+use baton_model::port::volume::{Attachments, Volumes as _};
+use baton_model::secret::Secret;
+use serde_json::{Value, json};
+use std::convert::Infallible;
+use tokio::net::TcpListener;
+use uuid::Uuid;
+
+const NODE: NodeId = NodeId(Uuid::from_u128(7));
+
+/// Keystone and Cinder. If there is a Nova, a server of it uses the only attachment.
+fn respond<B>(request: &hyper::Request<B>, url: &str, has_nova: bool) -> (u16, Value) {
+    match request.method().as_str() {
+        "POST" => {
+            let kinds = ["block-storage"]
+                .into_iter()
+                .chain(has_nova.then_some("compute"));
+            let service =
+                |kind| json!({"type": kind, "endpoints": [{"interface": "public", "url": url}]});
+            (
+                201,
+                json!({"token": {"catalog": Vec::from_iter(kinds.map(service))}}),
+            )
+        }
+        "GET" => {
+            let attachment = json!({"id": "1", "instance": NODE.to_string(), "status": "attached"});
+            (200, json!({"attachments": [attachment]}))
+        }
+        _ if request.headers().contains_key("x-service-token") => (200, json!({"attachments": []})),
+        _ if has_nova => (
+            409,
+            json!({"conflictingRequest": {"code": 409, "message": "use the Compute API"}}),
+        ),
+        _ => (
+            500,
+            json!({"computeFault": {"code": 500, "message": "The server has erred"}}),
+        ),
+    }
+}
+
+async fn detach(has_nova: bool) -> Result<(), AgentFailure> {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let section = CinderSection {
+        auth_type: Some("password".into()),
+        auth_url: Some(url.clone()),
+        username: Some("baton".into()),
+        password: Some(Secret::new("password".to_owned())),
+        project_name: Some("service".into()),
+        ..CinderSection::default()
+    };
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let service = hyper::service::service_fn(|request| {
+                let (status, body) = respond(&request, &url, has_nova);
+                let response = hyper::Response::builder()
+                    .status(status)
+                    .header("x-subject-token", "token");
+                std::future::ready(Ok::<_, Infallible>(
+                    response.body(body.to_string()).unwrap(),
+                ))
+            });
+            let connection = hyper::server::conn::http1::Builder::new()
+                .keep_alive(false)
+                .serve_connection(hyper_util::rt::TokioIo::new(stream), service);
+            drop(connection.await);
+        }
+    });
+    let options = ComputeOptions::from_login(&section.login()).unwrap();
+    let none = Attachments {
+        node: NODE,
+        instance: None,
+        connector: Json::default(),
+        volumes: Vec::new(),
+    };
+    CinderClient::new(ServiceLogin::new(options).unwrap())
+        .attach(none)
+        .await
+}
+
+#[tokio::test]
+async fn a_volume_is_detached_in_a_cloud_without_nova() {
+    assert_eq!(detach(false).await, Ok(()));
+}
+
+#[tokio::test]
+async fn the_volume_of_a_server_of_nova_stays_and_the_refusal_is_final() {
+    let error = detach(true).await.unwrap_err();
+    assert!(
+        error.is_final && error.text.contains("Compute API"),
+        "{error:?}"
+    );
+}
