@@ -35,7 +35,15 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
     dev.join_cloud("auth_strategy = \"keystone\"", &sections);
     let mut input = cloud.stdin.take().expect("piped");
     writeln!(input).expect("it reads");
-    assert!(cloud.wait().expect("it ends").success());
+    let has_passed = cloud.wait().expect("it ends").success();
+    let logs = dev.logs();
+    let is_trouble = |line: &&str| line.contains("WARN") || line.contains("ERROR");
+    let trouble: Vec<_> = logs.lines().filter(is_trouble).collect();
+    assert!(
+        has_passed,
+        "the conductors have logged:\n{}",
+        trouble.join("\n")
+    );
     // Not `stop`, which asks the API without a token.
     drop(dev);
 }

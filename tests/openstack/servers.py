@@ -1,10 +1,11 @@
 """Servers of a real Nova on the machines of `baton dev`: created, used and deleted.
 
-usage: servers.py DIRECTORY CONDUCTOR_URL
+usage: [SCENARIOS=NAME,...] servers.py DIRECTORY CONDUCTOR_URL
 
 Prints the address of Keystone, and goes on when a line comes in: the conductors then ask this Keystone about tokens.
 """
 
+import os
 import pathlib
 import re
 import subprocess
@@ -18,6 +19,7 @@ from services import COMPARES_EVERY, Stack
 
 LIMIT = 300
 VLANS = {"deploy": 100, "home": 200, "tagged": 300}
+SECOND_VLANS = {"second-deploy": 400, "second-home": 500}
 
 
 def eventually(what: str, probe: Callable[[], Any], every: float = 1) -> Any:
@@ -36,6 +38,18 @@ def disk() -> bytes:
     return bytes(image)
 
 
+def upload(api: Any, name: str, **more: str) -> Any:
+    options = {"disk_format": "raw", "container_format": "bare", "validate_checksum": False}
+    return api.image.create_image(name=name, data=disk(), **options, **more)
+
+
+def boot_volume(api: Any) -> Any:
+    cinder = api.block_storage
+    volume = cinder.wait_for_status(cinder.create_volume(size=1), "available", wait=LIMIT)
+    cinder.set_volume_bootable_status(volume, True)
+    return volume
+
+
 class Cloud:
     """An image, a flavor, networks, and the only machine, which all servers use in turn."""
 
@@ -47,16 +61,12 @@ class Cloud:
         self.card = next(self.machines.ports(node=self.node))
 
     def furnish(self) -> None:
-        options = {"disk_format": "raw", "container_format": "bare", "validate_checksum": False}
-        self.api.image.create_image(name="disk", data=disk(), **options)
+        upload(self.api, "disk")
         flavor = self.nova.create_flavor(name="machine", ram=512, vcpus=1, disk=1)
         resources = {"CUSTOM_BAREMETAL": "1", "VCPU": "0", "MEMORY_MB": "0", "DISK_GB": "0"}
         self.nova.create_flavor_extra_specs(flavor, {f"resources:{name}": count for name, count in resources.items()})
         for name, vlan in (*VLANS.items(), ("racks", None)):
-            kind = {"provider_network_type": "vlan", "provider_segmentation_id": vlan}
-            kind = kind if vlan else {"provider_network_type": "flat"}
-            network = self.neutron.create_network(name=name, provider_physical_network="racks", **kind)
-            self.neutron.create_subnet(network_id=network.id, ip_version=4, cidr="192.0.2.0/24")
+            self.network(name, vlan)
         link = {"switch_id": "02:00:00:00:00:aa", "switch_info": "leaf", "port_id": "eth7"}
         self.machines.set_node_maintenance(self.node)
         self.machines.update_port(self.card, local_link_connection=link, physical_network="racks")
@@ -66,6 +76,13 @@ class Cloud:
         eventually("a free machine", self.candidates)
         self.stack.map_host()
 
+    def network(self, name: str, vlan: int | None, **project: str) -> Any:
+        kind = {"provider_network_type": "vlan", "provider_segmentation_id": vlan}
+        kind = kind if vlan else {"provider_network_type": "flat"}
+        network = self.neutron.create_network(name=name, provider_physical_network="racks", **kind, **project)
+        self.neutron.create_subnet(network_id=network.id, ip_version=4, cidr="192.0.2.0/24", **project)
+        return network
+
     def candidates(self) -> Any:
         free = "/allocation_candidates?resources=CUSTOM_BAREMETAL:1&limit=1"
         answer = self.api.placement.get(free, microversion="1.20")
@@ -73,6 +90,17 @@ class Cloud:
 
     def machine(self) -> Any:
         return self.machines.get_node(self.node)
+
+    def at_rest(self) -> Any:
+        """The node, once no work and no clean-up is running on it."""
+
+        def probe() -> Any:
+            node = self.machine()
+            is_stable = node.provision_state in ("available", "active", "deploy failed", "clean failed", "error")
+            is_busy = node.reservation or "network_cleanup_pending" in node.driver_internal_info
+            return node if is_stable and not is_busy else None
+
+        return eventually("the node at rest", probe)
 
     def reaches(self, server: Any, state: str, every: float = 1) -> Any:
         def probe() -> Any:
@@ -197,8 +225,7 @@ def logs_in(script: str) -> bool:
 
 def from_a_volume(cloud: Cloud) -> None:
     cinder, machines = cloud.api.block_storage, cloud.machines
-    volume = cinder.wait_for_status(cinder.create_volume(size=1), "available", wait=LIMIT)
-    cinder.set_volume_bootable_status(volume, True)
+    volume = boot_volume(cloud.api)
     server = cloud.reaches(cloud.create("volume", "neutron", f"--volume={volume.id}", "--network=home"), "ACTIVE")
     [first] = (one["opt_value"] for one in cloud.port(server).extra_dhcp_opts if one["opt_name"] == "tag:ipxe,67")
 
@@ -211,13 +238,10 @@ def from_a_volume(cloud: Cloud) -> None:
         assert not logs_in(script) and not list(machines.volume_targets(node=cloud.node))
 
     is_usable_until(lambda: cloud.delete(server))
-    # Without Nova, baton attaches the volume itself, but not one of another project.
+    # Without Nova, baton attaches the volume itself.
     machines.create_volume_target(node_id=cloud.node, volume_type="iscsi", boot_index=0, volume_id=volume.id)
-    machines.update_node(cloud.node, owner="another")
-    machines.set_node_provision_state(cloud.node, "active")
-    error = eventually("a refusal", lambda: cloud.machine().last_error)
-    assert f"no volume {volume.id} that this node may use" in error, error
-    machines.patch_node(cloud.node, [{"op": "remove", "path": "/owner"}])
+    port = cloud.neutron.create_port(network_id=cloud.neutron.find_network("home").id)
+    machines.attach_vif_to_node(cloud.node, port.id)
     for verb in ("active", "rebuild"):
         machines.set_node_provision_state(cloud.node, verb, wait=True, timeout=LIMIT)
     is_usable_until(lambda: machines.set_node_provision_state(cloud.node, "deleted", wait=True, timeout=LIMIT))
@@ -229,7 +253,117 @@ def deleted_while_it_is_deployed(cloud: Cloud) -> None:
     cloud.delete(server)
 
 
+class Member:
+    """A member of a second project, who owns the node and has one of everything."""
+
+    def __init__(self, cloud: Cloud) -> None:
+        self.cloud, self.node = cloud, f"/nodes/{cloud.node}"
+        self.project = cloud.stack.add_project("second", "member")
+        self.api = cloud.stack.connect("member", "second")
+        self.deploy_network, home = (cloud.network(*one, project_id=self.project) for one in SECOND_VLANS.items())
+        self.port = self.api.network.create_port(network_id=home.id)
+        self.image = upload(self.api, "second", visibility="private")
+        self.volume = boot_volume(self.api)
+        cloud.at_rest()
+        cloud.machines.update_node(cloud.node, owner=self.project, network_interface="neutron")
+        # A member may change a volume target, but not create one.
+        target = {"volume_type": "iscsi", "boot_index": 0, "volume_id": self.volume.id}
+        self.target = f"/volume/targets/{cloud.machines.create_volume_target(node_id=cloud.node, **target).id}"
+
+    def send(self, method: str, path: str, body: object) -> Any:
+        return self.api.baremetal.request(path, method, json=body, microversion="1.78", raise_exc=False)
+
+    def must(self, method: str, path: str, body: object) -> None:
+        response = self.send(method, path, body)
+        assert response.ok, f"{method} {path} {body}: HTTP {response.status_code} {response.text}"
+
+    def patch(self, path: str, field: str, value: object) -> None:
+        self.must("PATCH", path, [{"op": "add", "path": f"/{field}", "value": value}])
+
+    def deploy(self, image: Any, network: Any, volume: Any) -> Any:
+        """Deploys the image, or else the volume, with the ramdisk in the network. The node after that."""
+        self.patch(self.node, "instance_info", {"image_source": image.id} if image else {})
+        self.patch(self.node, "driver_info/provisioning_network", network.id)
+        # Volume targets change only while the machine is off.
+        if self.cloud.machine().power_state != "power off":
+            self.cloud.machines.set_node_power_state(self.cloud.node, "power off", wait=True, timeout=LIMIT)
+            self.cloud.at_rest()
+        self.patch(self.target, "volume_id", volume.id)
+        self.must("PUT", f"{self.node}/states/provision", {"target": "active"})
+        return self.cloud.at_rest()
+
+    def is_refused(self, words: str, image: Any, network: Any, volume: Any) -> None:
+        node = self.deploy(image, network, volume)
+        outcome = f"expected `{words}` with lessee {node.lessee}, got {node.provision_state}: {node.last_error}"
+        assert node.provision_state == "deploy failed" and words in (node.last_error or ""), outcome
+
+
+def between_two_projects(cloud: Cloud) -> None:
+    neutron, cinder = cloud.neutron, cloud.api.block_storage
+    network = neutron.find_network("home")
+    port = neutron.create_port(network_id=network.id)
+    image, volume = upload(cloud.api, "first", visibility="private"), boot_volume(cloud.api)
+    member = Member(cloud)
+    begun = len(cloud.stack.switch_commands())
+
+    def plugged() -> list[str]:
+        return [line for line in cloud.stack.switch_commands()[begun:] if line.startswith("plug port")]
+
+    for lessee in (None, network.project_id):
+        if lessee:
+            member.patch(member.node, "lessee", lessee)
+        response = member.send("POST", f"{member.node}/vifs", {"id": port.id})
+        assert response.status_code == 400 and f"no port {port.id}" in response.text, (lessee, response.text)
+        member.must("POST", f"{member.node}/vifs", {"id": member.port.id})
+        member.is_refused(f"image {image.id} of Glance cannot be used", image, member.deploy_network, member.volume)
+        member.is_refused(f"Neutron has no network {network.id}", member.image, network, member.volume)
+        member.is_refused(f"Cinder has no volume {volume.id}", None, member.deploy_network, volume)
+        member.must("DELETE", f"{member.node}/vifs/{member.port.id}", None)
+        assert f"plug port eth7 to network {VLANS['home']}" not in plugged(), plugged()
+        assert not neutron.get_port(port.id).binding_host_id, neutron.get_port(port.id)
+        assert cinder.get_volume(volume).status == "available", cinder.get_volume(volume)
+
+    member.must("POST", f"{member.node}/vifs", {"id": member.port.id})
+    node = member.deploy(member.image, member.deploy_network, member.volume)
+    assert node.provision_state == "active", node.last_error
+    assert plugged()[-2:] == [f"plug port eth7 to network {vlan}" for vlan in SECOND_VLANS.values()], plugged()
+    own = neutron.get_port(member.port.id)
+    assert (own.binding_host_id, own.status, own.mac_address) == (cloud.node, "ACTIVE", cloud.card.address), own
+    assert cinder.get_volume(member.volume.id).status == "in-use", cinder.get_volume(member.volume.id)
+
+    member.must("PUT", f"{member.node}/states/provision", {"target": "deleted"})
+    node = cloud.at_rest()
+    assert node.provision_state == "available", node.last_error
+    cinder.wait_for_status(cinder.get_volume(member.volume.id), "available", wait=LIMIT)
+    left = list(neutron.ports(mac_address=cloud.card.address))
+    assert not left, left
+
+
+# The last one leaves the node to the second project.
+SCENARIOS = (
+    in_the_network_of_its_tenant,
+    in_a_flat_network_and_switched_beside_nova,
+    on_a_trunk,
+    from_a_volume,
+    deleted_while_it_is_deployed,
+    between_two_projects,
+)
+
+
+def run(cloud: Cloud, scenario: Callable[[Cloud], None]) -> None:
+    print(f"scenario {scenario.__name__}", file=sys.stderr, flush=True)
+    try:
+        scenario(cloud)
+    except Exception:
+        print(cloud.stack.errors(), file=sys.stderr)
+        node = cloud.machine()
+        print(f"The node is {node.provision_state}, locked by {node.reservation}: {node.last_error}", file=sys.stderr)
+        raise
+
+
 def main() -> None:
+    known = {scenario.__name__: scenario for scenario in SCENARIOS}
+    chosen = [known[name] for name in os.environ.get("SCENARIOS", ",".join(known)).split(",")]
     stack = Stack(pathlib.Path(sys.argv[1]))
     try:
         stack.prepare(sys.argv[2])
@@ -238,11 +372,8 @@ def main() -> None:
         stack.start_nova()
         cloud = Cloud(stack)
         cloud.furnish()
-        in_the_network_of_its_tenant(cloud)
-        in_a_flat_network_and_switched_beside_nova(cloud)
-        on_a_trunk(cloud)
-        from_a_volume(cloud)
-        deleted_while_it_is_deployed(cloud)
+        for scenario in chosen:
+            run(cloud, scenario)
     finally:
         stack.stop()
 

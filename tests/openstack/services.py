@@ -34,7 +34,7 @@ def free_port() -> int:
 
 
 class Stack:
-    """The services, and the clients of two of their users."""
+    """The services, and clients for their users."""
 
     def __init__(self, directory: pathlib.Path) -> None:
         self.dir = directory
@@ -76,6 +76,14 @@ class Stack:
         """What Neutron has told the switch about its port so far."""
         log = (self.dir / "neutron.log").read_text(errors="replace")
         return re.findall(r"netmiko_devices\.fake .*\] (.*eth7.*?)(?:\x1b.*)?$", log, re.MULTILINE)
+
+    def errors(self) -> str:
+        """The last errors in the log of each service."""
+        found = []
+        for log in sorted(self.dir.glob("*.log")):
+            lines = [line for line in log.read_text(errors="replace").splitlines() if "ERROR" in line]
+            found += [f"{log.name}: {line[:400]}" for line in lines[-8:]]
+        return "\n".join(found)
 
     def url(self, name: str) -> str:
         return f"http://127.0.0.1:{self.ports[name]}"
@@ -329,6 +337,14 @@ class Stack:
             for interface in ("public", "internal"):
                 address = url + {"compute": "/v2.1", "block-storage": "/v3"}.get(kind, "")
                 people.create_endpoint(service_id=service.id, interface=interface, url=address, region_id="one")
+
+    def add_project(self, name: str, user: str) -> str:
+        """Creates a project with a user who is a member of it and nothing else. The id of the project."""
+        people = self.connect().identity
+        project = people.create_project(name=name, domain_id="default")
+        account = people.create_user(name=user, password=PASSWORD, domain_id="default")
+        people.assign_project_role_to_user(project, account, people.find_role("member"))
+        return str(project.id)
 
     def map_host(self) -> None:
         """Until its host belongs to a cell, Nova fails to create servers there. It finds out by itself, but late."""
