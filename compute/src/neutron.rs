@@ -4,12 +4,14 @@
 //! as their host. So any conductor can go on, and clean up.
 
 mod dhcp;
+mod ramdisk;
 
 use crate::login::ServiceLogin;
 use crate::rest::{Dialect, Rest, escaped, text};
+use baton_model::ids::NodeId;
 use baton_model::machine::{AgentFailure, Tenant};
 use baton_model::port::BoxFuture;
-use baton_model::port::network::{Card, Connection, Networks, Vif};
+use baton_model::port::network::{Card, Connection, IsNode, Networks, Vif};
 use serde_json::{Value, json};
 
 const NEUTRON: Dialect = Dialect {
@@ -67,6 +69,19 @@ fn has_address(port: &Value, card: &Card) -> bool {
 
 fn path_of(port: &Value) -> String {
     format!("ports/{}", text(&port["id"]))
+}
+
+/// Whether a port is bound to another node than that of `wish`.
+fn is_on_other_node(port: &Value, wish: &Connection, is_node: IsNode<'_>) -> bool {
+    let host = text(&port["binding:host_id"]).parse().map(NodeId);
+    host.is_ok_and(|host| host != wish.node && is_node(host))
+}
+
+/// Whether a port with an address of the machine was made for a ramdisk, and no other node uses it.
+fn is_leftover(port: &Value, wish: &Connection, is_node: IsNode<'_>) -> bool {
+    port["device_owner"] == OWNER
+        && !wish.vifs.iter().any(|vif| port["id"] == *vif.id)
+        && !is_on_other_node(port, wish, is_node)
 }
 
 /// The physical networks that a network has segments in.
@@ -143,6 +158,29 @@ impl NeutronClient {
         self.0.find(&format!("ports/{}", escaped(id)), "port").await
     }
 
+    async fn subnet(&self, id: &str) -> Result<Value, AgentFailure> {
+        let path = format!("subnets/{}", escaped(id));
+        self.0.ask("GET", &path, Value::Null, "subnet").await
+    }
+
+    /// In a routed network, a port works only in the segment of its addresses, which all have the
+    /// same one (Ironic `get_physnets_by_port_uuid`). `None` in other networks, and without an address.
+    async fn routed_physical_network(
+        &self,
+        port: &Value,
+    ) -> Result<Option<Box<str>>, AgentFailure> {
+        let Some(subnet) = port["fixed_ips"][0]["subnet_id"].as_str() else {
+            return Ok(None);
+        };
+        let subnet = self.subnet(subnet).await?;
+        let Some(segment) = subnet["segment_id"].as_str() else {
+            return Ok(None);
+        };
+        let path = format!("segments/{}", escaped(segment));
+        let segment = self.0.ask("GET", &path, Value::Null, "segment").await?;
+        Ok(segment["physical_network"].as_str().map(Into::into))
+    }
+
     async fn change(&self, port: &Value, attributes: Value) -> Result<Value, AgentFailure> {
         self.0
             .ask("PUT", &path_of(port), json!({"port": attributes}), "port")
@@ -158,46 +196,31 @@ impl NeutronClient {
         self.change(&port, with_options(json!({}), options)).await
     }
 
-    /// Makes the ports of the ramdisk, and removes those that are not wanted (any more). The ports that there are then.
-    async fn connect_ramdisk(&self, wish: &Connection) -> Result<Vec<Value>, AgentFailure> {
-        let (mut network, mut missing) = (Value::Null, Vec::new());
-        if let Some(wanted) = &wish.ramdisk {
-            network = self.network(&wanted.network, &wanted.tenant).await?;
-            missing.extend(&wanted.cards);
-        }
-        let mut there = Vec::new();
-        let found = self.ports("device_id", wish).await?;
-        for port in found
-            .into_iter()
-            .filter(|port| port["device_owner"] == OWNER)
+    /// A port of the instance, unless another node or a hypervisor uses it. One that a deleted node
+    /// has left bound is free, as in Ironic (`plug_port_to_tenant_network`).
+    fn usable(
+        port: Option<Value>,
+        id: &str,
+        wish: &Connection,
+        is_node: IsNode<'_>,
+    ) -> Result<Value, AgentFailure> {
+        let port = port.ok_or_else(|| {
+            AgentFailure::never(format!(
+                "Neutron has no port {id} any more; detach it with `baremetal node vif detach`, and attach another one"
+            ))
+        })?;
+        let host = text(&port["binding:host_id"]);
+        let is_on_hypervisor = port["binding:vnic_type"] != "baremetal"
+            && !host.is_empty()
+            && host != wish.node.to_string();
+        if port["status"] == "ACTIVE"
+            && (is_on_hypervisor || is_on_other_node(&port, wish, is_node))
         {
-            let card = missing.iter().position(|card| has_address(&port, card));
-            if let Some(at) = card.filter(|_| port["network_id"] == network["id"]) {
-                missing.remove(at);
-                there.push(self.keep(wish, port).await?);
-            } else {
-                self.0.tell("DELETE", &path_of(&port), Value::Null).await?;
-            }
+            return Err(AgentFailure::never(format!(
+                "port {id} of Neutron is in use on another host"
+            )));
         }
-        for card in missing {
-            let mut port = binding(wish, card, &Value::Null);
-            port["network_id"] = network["id"].clone();
-            port["device_id"] = wish.node.to_string().into();
-            port["device_owner"] = OWNER.into();
-            if let Some(wanted) = wish
-                .ramdisk
-                .as_ref()
-                .filter(|wanted| !wanted.security_groups.is_empty())
-            {
-                port["security_groups"] = json!(wanted.security_groups);
-            }
-            there.push(
-                self.0
-                    .ask("POST", "ports", json!({"port": port}), "port")
-                    .await?,
-            );
-        }
-        Ok(there)
+        Ok(port)
     }
 
     /// Binds a port of the instance to the machine.
@@ -205,25 +228,78 @@ impl NeutronClient {
         &self,
         wish: &Connection,
         Vif { id, card, .. }: &Vif,
+        is_node: IsNode<'_>,
     ) -> Result<Value, AgentFailure> {
-        let port = self.port(id).await?.ok_or_else(|| {
-            AgentFailure::never(format!(
-                "Neutron has no port {id} any more; detach it with `baremetal node vif detach`, and attach another one"
-            ))
-        })?;
+        let port = Self::usable(self.port(id).await?, id, wish, is_node)?;
         let (host, wanted) = (text(&port["binding:host_id"]), binding(wish, card, &port));
-        if wanted["binding:host_id"] == host {
-            if card.address.is_none() || has_address(&port, card) {
-                return self.keep(wish, port).await;
-            }
+        if wanted["binding:host_id"] == host && (card.address.is_none() || has_address(&port, card))
+        {
+            return self.keep(wish, port).await;
+        }
+        self.delete_leftovers(wish, card, is_node).await?;
+        if !host.is_empty() {
             // Neutron changes no address of a port that is bound.
             self.change(&port, json!({"binding:host_id": ""})).await?;
-        } else if !host.is_empty() && port["status"] == "ACTIVE" {
-            return Err(AgentFailure::never(format!(
-                "port {id} of Neutron is in use on another host"
-            )));
         }
-        self.change(&port, wanted).await
+        match self.change(&port, wanted).await {
+            Err(error) => Err(self.explain(error, &port, wish, card, is_node).await),
+            bound => bound,
+        }
+    }
+
+    /// The ports that have the MAC address of a card, in any network.
+    async fn holders(&self, card: &Card) -> Result<Vec<Value>, AgentFailure> {
+        let Some(address) = &card.address else {
+            return Ok(Vec::new());
+        };
+        let path = format!("ports?mac_address={}", escaped(address));
+        let mut all = self.0.list(&path, "ports").await?;
+        all.retain(|port| has_address(port, card));
+        Ok(all)
+    }
+
+    /// Deletes the ramdisk ports that Ironic or a deleted node has left with the address of a card
+    /// (Ironic `common/neutron.py`, `rollback_ports`).
+    async fn delete_leftovers(
+        &self,
+        wish: &Connection,
+        card: &Card,
+        is_node: IsNode<'_>,
+    ) -> Result<(), AgentFailure> {
+        for port in self.holders(card).await? {
+            if is_leftover(&port, wish, is_node) {
+                self.0.tell("DELETE", &path_of(&port), Value::Null).await?;
+                let port = text(&port["id"]);
+                tracing::info!(node = %wish.node, port, "deleted a former ramdisk port in Neutron");
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds to the refusal of `port` which other port has the address of the card, if one does.
+    async fn explain(
+        &self,
+        error: AgentFailure,
+        port: &Value,
+        wish: &Connection,
+        card: &Card,
+        is_node: IsNode<'_>,
+    ) -> AgentFailure {
+        if !error.is_final {
+            return error;
+        }
+        let holders = self.holders(card).await.unwrap_or_default();
+        let is_rival =
+            |other: &&Value| other["network_id"] == port["network_id"] && other["id"] != port["id"];
+        match holders.iter().find(is_rival) {
+            // A delayed request has just created it, and the next attempt keeps or deletes it.
+            Some(other) if is_leftover(other, wish, is_node) => AgentFailure::later(error.text),
+            Some(other) => AgentFailure::never(format!(
+                "{error} Port {} has that address; delete that port, or give it another one",
+                text(&other["id"])
+            )),
+            None => error,
+        }
     }
 
     /// Takes the machine out of the network of a port, which stays its user's.
@@ -242,9 +318,13 @@ impl NeutronClient {
     }
 
     /// Frees the ports of instances that are not wanted.
-    async fn leave(&self, wish: &Connection) -> Result<(), AgentFailure> {
+    async fn leave(&self, wish: &Connection, is_node: IsNode<'_>) -> Result<(), AgentFailure> {
         for vif in wish.vifs.iter().filter(|vif| !vif.is_wanted) {
-            if let Some(port) = self.port(&vif.id).await?
+            let mut port = self.port(&vif.id).await?;
+            if wish.checks_vifs {
+                port = Some(Self::usable(port, &vif.id, wish, is_node)?);
+            }
+            if let Some(port) = port
                 && (port["binding:host_id"] == wish.node.to_string()
                     || has_address(&port, &vif.card))
             {
@@ -266,18 +346,22 @@ impl NeutronClient {
 }
 
 impl Networks for NeutronClient {
-    fn connect(&self, wish: Connection) -> BoxFuture<'_, Result<(), AgentFailure>> {
+    fn connect<'a>(
+        &'a self,
+        wish: Connection,
+        is_node: IsNode<'a>,
+    ) -> BoxFuture<'a, Result<(), AgentFailure>> {
         Box::pin(async move {
             // One address cannot be twice in a network, so what goes goes first.
-            self.leave(&wish).await?;
-            let mut ports = self.connect_ramdisk(&wish).await?;
+            self.leave(&wish, is_node).await?;
+            let mut ports = self.connect_ramdisk(&wish, is_node).await?;
             // A ramdisk needs one card only; the others may be in physical networks that do not have its network.
             let may_work = |port: &Value| !check_active(port).is_err_and(|error| error.is_final);
             if ports.iter().any(may_work) {
                 ports.retain(may_work);
             }
             for vif in wish.vifs.iter().filter(|vif| vif.is_wanted) {
-                ports.push(self.bind(&wish, vif).await?);
+                ports.push(self.bind(&wish, vif, is_node).await?);
             }
             ports
                 .iter()
@@ -305,7 +389,13 @@ impl Networks for NeutronClient {
             // A project's port may be in a network of another project.
             let any = Tenant::default();
             let network = self.network(text(&port["network_id"]), &any).await?;
-            Ok(physical_networks(&network))
+            let all = physical_networks(&network);
+            if all.len() > 1
+                && let Some(own) = self.routed_physical_network(&port).await?
+            {
+                return Ok(vec![own]);
+            }
+            Ok(all)
         })
     }
 }

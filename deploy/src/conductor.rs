@@ -15,7 +15,7 @@ use crate::drive_keeper;
 use crate::image::{Glance, Image, ImageRules, ImageWish, Images, Registries};
 use crate::logs::Logs;
 use crate::objects::Trusted;
-use crate::serve::{Fetch, Files, Item, Served};
+use crate::serve::{Fetch, Files, HttpLoader, Item, Served};
 use crate::store::{Store, StoreOptions};
 use crate::switch::Switches;
 use crate::web::{Reach, Web, WebOptions};
@@ -70,6 +70,7 @@ struct Inner {
     client: AgentClient,
     images: Images,
     files: Files,
+    loader: HttpLoader,
     /// Fetches config drives.
     drives: Web,
     /// Sends the requests of inspection rules.
@@ -199,6 +200,7 @@ impl Deployments {
             client,
             images,
             files,
+            loader: HttpLoader::new(&config.pxe),
             drives,
             web,
             logs: Logs::new(config, env.clock.clone(), services.swift)?,
@@ -220,7 +222,10 @@ impl Deployments {
 
     /// Answers a machine or its BMC.
     pub async fn serve<B>(&self, peer: IpAddr, request: &Request<B>) -> Response<Served> {
-        self.0.files.serve(peer, request).await
+        match self.0.loader.serve(request).await {
+            Some(response) => response,
+            None => self.0.files.serve(peer, request).await,
+        }
     }
 }
 

@@ -5,6 +5,14 @@ use crate::support::{BATON, Client, Dev, eventually, exchange, get};
 use baton_compute_sim::{PASSWORD, Simulator, USER};
 use serde_json::{Value, json};
 
+fn sections(cloud: &Simulator) -> String {
+    format!(
+        "[neutron]\nprovisioning_network = \"deploy\"\nprovisioning_network_security_groups = [\"agents\"]\n\
+         [nova]\nauth_type = \"password\"\nauth_url = \"{}\"\nusername = \"{USER}\"\npassword = \"{PASSWORD}\"\nproject_name = \"service\"\n",
+        cloud.auth_url()
+    )
+}
+
 #[test]
 fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     let runtime = tokio::runtime::Runtime::new().expect("threads");
@@ -14,12 +22,7 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
         ["deploy", "home", "second"].map(|name| cloud.network(name).to_string());
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start_with(2, data.path(), &["--step-delay", "200"]);
-    let sections = format!(
-        "[neutron]\nprovisioning_network = \"deploy\"\nprovisioning_network_security_groups = [\"agents\"]\n\
-         [nova]\nauth_type = \"password\"\nauth_url = \"{}\"\nusername = \"{USER}\"\npassword = \"{PASSWORD}\"\nproject_name = \"service\"\n",
-        cloud.auth_url()
-    );
-    dev.join_cloud("", &sections);
+    dev.join_cloud("", &sections(&cloud));
     let mut client = Client::start(&dev, 1);
     let name = machine(&dev, &mut client, "redfish");
     client.run(&[
@@ -135,6 +138,89 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     client.run(&["node", "undeploy", &name]);
     reaches(&dev, 1, &name, "available");
     assert_eq!(cloud.ports().len(), 2, "the ports of the user stay");
+    dev.stop();
+}
+
+#[test]
+fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
+    let runtime = tokio::runtime::Runtime::new().expect("threads");
+    let cloud = runtime.block_on(Simulator::start(([127, 0, 0, 1], 0).into()));
+    let cloud = cloud.expect("it listens");
+    let [deploy, home] = ["deploy", "home"].map(|name| cloud.network(name).to_string());
+    let data = tempfile::tempdir().expect("a directory");
+    let mut dev = Dev::start_with(
+        2,
+        data.path(),
+        &["--step-delay", "200", "--conductors", "1"],
+    );
+    dev.join_cloud("", &sections(&cloud));
+    let name = machine(&dev, &mut Client::start(&dev, 1), "redfish");
+    let node = format!("/v1/nodes/{name}");
+    let ask = |method: &str, path: &str, body: Value| {
+        let response = exchange(dev.api(1), method, path, &body.to_string());
+        response.unwrap_or_else(|| panic!("{method} {path} {body} was refused"))
+    };
+    let set = |path: &str, field: &str, value: Value| {
+        ask(
+            "PATCH",
+            path,
+            json!([{"op": "add", "path": field, "value": value}]),
+        );
+    };
+    let provision = |body: Value| ask("PUT", &format!("{node}/states/provision"), body);
+    let fails = |words: &str| {
+        provision(json!({"target": "active"}));
+        let error = reaches(&dev, 1, &name, "deploy failed")["last_error"].to_string();
+        assert!(
+            error.contains(words) && dev.logs().contains(words),
+            "{error}"
+        );
+    };
+    let card = get(dev.api(1), &format!("{node}/ports")).expect("ports")["ports"][0].take();
+    let port = format!("/v1/ports/{}", card["uuid"].as_str().expect("a port"));
+    set(&node, "/maintenance", true.into());
+    set(&node, "/network_interface", "neutron".into());
+    set(&node, "/boot_interface", "redfish-virtual-media".into());
+    set(
+        &port,
+        "/local_link_connection",
+        json!({"switch_id": "02:00:00:00:00:aa", "port_id": "7"}),
+    );
+    // Virtual media need no port for PXE.
+    set(&port, "/pxe_enabled", false.into());
+    set(&node, "/maintenance", false.into());
+
+    let rival = json!({"port": {"network_id": deploy, "mac_address": card["address"]}});
+    let occupy_address = || cloud.neutron("POST", "ports", &rival)["port"]["id"].take();
+    let rival = occupy_address();
+    fails("The mac address is in use");
+    // As a deleted node leaves it behind.
+    let rival = format!("ports/{}", rival.as_str().expect("an id"));
+    drop(cloud.neutron(
+        "PUT",
+        &rival,
+        &json!({"port": {"device_owner": "baremetal:none"}}),
+    ));
+    fails("the node has no VIF");
+
+    let vif = cloud.user_port(&home);
+    let vif_now = || cloud.neutron("GET", &format!("ports/{vif}"), &Value::Null)["port"].take();
+    set(&node, "/maintenance", true.into());
+    set(&node, "/network_interface", "flat".into());
+    set(&node, "/maintenance", false.into());
+    ask("POST", &format!("{node}/vifs"), json!({"id": vif}));
+    provision(json!({"target": "active"}));
+    reaches(&dev, 1, &name, "active");
+    // Servicing keeps the port of the instance, so it needs none in the network for ramdisks.
+    occupy_address();
+    let steps = json!([{"interface": "deploy", "step": "burnin_cpu"}]);
+    provision(json!({"target": "service", "service_steps": steps}));
+    reaches(&dev, 1, &name, "active");
+
+    set(&node, "/maintenance", true.into());
+    set(&port, "/address", "02:00:00:00:ff:ff".into());
+    assert_eq!(vif_now()["mac_address"], "02:00:00:00:ff:ff");
+    assert_eq!(vif_now()["status"], "ACTIVE");
     dev.stop();
 }
 

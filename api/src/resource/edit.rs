@@ -174,6 +174,7 @@ pub(crate) async fn update<T: Editable>(
         })
         .await?;
     let new = find(cluster, call, resource, &ident)?;
+    new.publish(cluster, call, &patch).await?;
     let document = Selection::full(call, resource).document(call, &new);
     Ok(Reply::json(document))
 }

@@ -3,6 +3,7 @@
 use crate::cluster::{Change, Cluster};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::patch::Patch;
 use crate::http::policy::{Access, Action, Belonging};
 use baton_model::state::ClusterState;
 use serde_json::Value;
@@ -90,6 +91,16 @@ pub(crate) trait Editable: Item {
         call: &Call,
         draft: Self::Draft,
     ) -> Result<Option<Change>, ApiError>;
+
+    /// Takes what `patch` has stored to the services that have a copy of it.
+    fn publish(
+        &self,
+        _: &Cluster,
+        _: &Call,
+        _: &Patch,
+    ) -> impl Future<Output = Result<(), ApiError>> + Send {
+        async { Ok(()) }
+    }
 
     /// The action that somebody has to be allowed who patches this field, besides that of the request.
     fn guard(_: &Self::Source, _field: &str) -> Option<Action> {

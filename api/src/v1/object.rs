@@ -5,6 +5,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::{draw_uuid, is_name, parse_uuid};
 use crate::http::out::Out;
+use crate::http::patch::Patch;
 use crate::http::policy::{Access, Action, Belonging, TARGETS};
 use crate::resource::authority::CHOOSE_UUID;
 use crate::resource::field::{Field, Look, Show};
@@ -14,8 +15,11 @@ use crate::resource::item::{Editable, Item};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
 use baton_model::json::{Json, members};
+use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
+use baton_model::object::vif::vif_of;
 use baton_model::object::{Kind, Object, ObjectCommand};
+use baton_model::port::node::NodeRequest;
 use baton_model::state::ClusterState;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -258,6 +262,32 @@ impl Editable for Thing {
                 expect: self.revision,
             }),
         }))
+    }
+
+    /// Gives the port in Neutron the new MAC address (Ironic `port_changed`). A patch that changes
+    /// nothing counts too, so that a client can repeat one that has failed here.
+    async fn publish(&self, cluster: &Cluster, call: &Call, patch: &Patch) -> Result<(), ApiError> {
+        let is_port = matches!(self.kind, Kind::Port | Kind::Portgroup);
+        if !is_port || !patch.roots().contains("address") || vif_of(self).is_none() {
+            return Ok(());
+        }
+        let node = self.node.and_then(|id| cluster.state().node(id).cloned());
+        let Some(node) = node.filter(|node| {
+            node.provision_state.is_deployed() && cluster.options().provided.has_networks(node)
+        }) else {
+            return Ok(());
+        };
+        let bound = cluster
+            .work(call, &node, NodeRequest::Connect(Rewiring::Attach))
+            .await;
+        bound.map_err(|mut error| {
+            let cause = &error.text;
+            error.text = format!(
+                "The address is stored, but Neutron does not have it; repeat the request. {cause}"
+            )
+            .into();
+            error
+        })
     }
 
     fn guard(source: &Source, field: &str) -> Option<Action> {

@@ -1,5 +1,6 @@
 //! The network service under `/network/v2.0`: ports in networks, with the rules that baton has to live with (Neutron's `db_base_plugin_v2.py`
 //! and `ml2/plugin.py`): an address is once in a network, and stays while the port is bound. Binding fails for a port that names no switch.
+//! A port gets an address in the first subnet of its network, unless it names its `fixed_ips` (`ipam_pluggable_backend.py`).
 
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +12,8 @@ pub(super) struct Networks {
     /// Names by id.
     pub(super) networks: BTreeMap<Uuid, String>,
     pub(super) ports: BTreeMap<Uuid, Map<String, Value>>,
+    subnets: BTreeMap<Uuid, Value>,
+    segments: BTreeMap<Uuid, Value>,
     switches_wait: bool,
     made: u128,
 }
@@ -67,15 +70,15 @@ impl Networks {
             .map(|id| id.parse::<Uuid>().unwrap_or_default());
         match (method, kind, id) {
             ("GET", "networks", None) => {
-                let all = self
-                    .networks
-                    .iter()
-                    .map(|(id, name)| json!({"id": id, "name": name, "project_id": "tenant", "provider:physical_network": "racks"}));
+                let all = self.networks.iter().map(|(id, name)| self.show(id, name));
                 (200, json!({"networks": filtered(all, query)}))
             }
             ("GET", "ports", None) => {
                 let all = self.ports.values().map(|port| Value::Object(port.clone()));
                 (200, json!({"ports": filtered(all, query)}))
+            }
+            ("POST", "subnets" | "segments", None) | ("GET", "subnets" | "segments", Some(_)) => {
+                self.create_or_show(kind, id, body)
             }
             ("POST", "ports", None) => self.create(&body["port"]),
             ("GET", "ports", Some(id)) => match self.ports.get(&id) {
@@ -99,6 +102,66 @@ impl Networks {
         }
     }
 
+    /// A network with several segments lists them, and has no physical network of its own.
+    fn show(&self, id: &Uuid, name: &str) -> Value {
+        let mut network = json!({"id": id, "name": name, "project_id": "tenant"});
+        let added = self
+            .segments
+            .values()
+            .filter(|one| one["network_id"] == id.to_string());
+        let names = [json!("racks")]
+            .into_iter()
+            .chain(added.map(|one| one["physical_network"].clone()));
+        let segments: Vec<_> = names
+            .map(|name| json!({"provider:physical_network": name}))
+            .collect();
+        if segments.len() > 1 {
+            network["segments"] = segments.into();
+        } else {
+            network["provider:physical_network"] = "racks".into();
+        }
+        network
+    }
+
+    /// Creates a subnet or segment, or shows the one of this id.
+    fn create_or_show(&mut self, kind: &str, id: Option<Uuid>, body: &Value) -> Told {
+        let (key, is_new) = (kind.trim_end_matches('s'), id.is_none());
+        let id = id.unwrap_or_else(|| self.draw());
+        let all = match key {
+            "subnet" => &mut self.subnets,
+            _ => &mut self.segments,
+        };
+        if is_new && body[key].is_object() {
+            all.entry(id).or_insert_with(|| body[key].clone())["id"] = json!(id);
+        }
+        match all.get(&id) {
+            Some(one) => (if is_new { 201 } else { 200 }, json!({key: one})),
+            None => refused(404, "HTTPNotFound", "The resource could not be found."),
+        }
+    }
+
+    /// Gives each of the `fixed_ips` of a port an address, if it has none.
+    fn allocate(&mut self, port: &mut Map<String, Value>) {
+        let first = self
+            .subnets
+            .values()
+            .find(|one| one["network_id"] == port["network_id"]);
+        let first = Vec::from_iter(first.map(|subnet| json!({"subnet_id": subnet["id"]})));
+        let all = port.entry("fixed_ips").or_insert_with(|| first.into());
+        for ip in all.as_array_mut().into_iter().flatten() {
+            if ip.is_object() && ip["ip_address"].is_null() {
+                self.made += 1;
+                let subnet = self
+                    .subnets
+                    .values()
+                    .find(|one| one["id"] == ip["subnet_id"]);
+                let is_ipv6 = subnet.is_some_and(|subnet| subnet["ip_version"] == 6);
+                let prefix = if is_ipv6 { "2001:db8::" } else { "192.0.2." };
+                ip["ip_address"] = format!("{prefix}{}", self.made % 256).into();
+            }
+        }
+    }
+
     fn create(&mut self, asked: &Value) -> Told {
         let network = asked["network_id"].as_str().and_then(|id| id.parse().ok());
         if !network.is_some_and(|id: Uuid| self.networks.contains_key(&id)) {
@@ -107,7 +170,7 @@ impl Networks {
         let id = self.draw();
         let mut port = json!({
             "id": id, "mac_address": format!("fa:16:3e:00:00:{:02x}", self.made % 256), "binding:host_id": "", "binding:profile": {},
-            "device_id": "", "device_owner": "", "project_id": "tenant", "extra_dhcp_opts": [],
+            "device_id": "", "device_owner": "", "project_id": "tenant", "extra_dhcp_opts": [], "binding:vnic_type": "normal",
         });
         for (key, value) in asked.as_object().into_iter().flatten() {
             port[key] = value.clone();
@@ -118,6 +181,7 @@ impl Networks {
         if let Some(refusal) = self.conflict(id, &port) {
             return refusal;
         }
+        self.allocate(&mut port);
         bind(&mut port, self.switches_wait);
         self.ports.insert(id, port.clone());
         (201, json!({"port": port}))
@@ -142,7 +206,7 @@ impl Networks {
             };
             port.insert(key.clone(), value);
         }
-        let is_bound = known["binding:host_id"] != "";
+        let is_bound = known["binding:vif_type"] == "other";
         if is_bound && port["mac_address"] != known["mac_address"] {
             return refused(
                 409,
@@ -153,6 +217,7 @@ impl Networks {
         if let Some(refusal) = self.conflict(id, &port) {
             return refusal;
         }
+        self.allocate(&mut port);
         bind(&mut port, self.switches_wait);
         self.ports.insert(id, port.clone());
         (200, json!({"port": port}))

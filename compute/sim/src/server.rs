@@ -156,6 +156,16 @@ impl Simulator {
         self.shared.state().networks.user_port(network)
     }
 
+    /// Sends a request to the network service, as an administrator would. Returns the body of the response.
+    #[must_use]
+    pub fn neutron(&self, method: &str, path: &str, body: &Value) -> Value {
+        self.shared
+            .state()
+            .networks
+            .answer(method, path, "", body)
+            .1
+    }
+
     /// The ports of the network service.
     #[must_use]
     pub fn ports(&self) -> Vec<Value> {

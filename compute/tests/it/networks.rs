@@ -6,15 +6,31 @@ use baton_compute_sim::{PASSWORD, Simulator, USER};
 use baton_config::sections::NeutronSection;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::Tenant;
-use baton_model::port::network::{Card, Connection, Networks as _, RamdiskNetwork, Vif};
+use baton_model::machine::{AgentFailure, Tenant};
+use baton_model::port::network::{
+    Card, Connection, Loader, NetworkBoot, Networks as _, RamdiskNetwork, Vif,
+};
 use baton_model::secret::Secret;
-use serde_json::Value;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 const MAC: &str = "52:54:00:00:00:01";
 
-fn client(simulator: &Simulator) -> NeutronClient {
+/// The only other node that exists.
+const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(8));
+
+struct Client(NeutronClient);
+
+impl Client {
+    async fn connect(&self, wish: Connection) -> Result<(), AgentFailure> {
+        let node = wish.node;
+        self.0
+            .connect(wish, &|id| [node, NEIGHBOUR].contains(&id))
+            .await
+    }
+}
+
+fn client(simulator: &Simulator) -> Client {
     let section = NeutronSection {
         auth_type: Some("password".into()),
         auth_url: Some(simulator.auth_url()),
@@ -24,7 +40,9 @@ fn client(simulator: &Simulator) -> NeutronClient {
         ..NeutronSection::default()
     };
     let options = ComputeOptions::from_login(&section.login()).expect("sound");
-    NeutronClient::new(ServiceLogin::new(options).expect("no files"))
+    Client(NeutronClient::new(
+        ServiceLogin::new(options).expect("no files"),
+    ))
 }
 
 fn card() -> Card {
@@ -42,12 +60,15 @@ fn wish(ramdisk: Option<&str>, vif: Option<&str>, has_instance: bool) -> Connect
             tenant: Tenant::default(),
             security_groups: Vec::new(),
             cards: vec![card()],
+            extra_cards: Vec::new(),
+            dhcpv6_addresses: 4,
         }),
         vifs: Vec::from_iter(vif.map(|id| Vif {
             id: id.into(),
             card: card(),
             is_wanted: has_instance,
         })),
+        checks_vifs: false,
         leaves_all: ramdisk.is_none() && !has_instance,
         boot: None,
         awaits_switch: false,
@@ -195,7 +216,8 @@ async fn a_node_of_a_project_gets_no_port_of_another_one() {
     let simulator = simulator().await;
     let user = simulator.user_port(&simulator.network("racks").to_string());
     let client = client(&simulator);
-    let find = |vif: &str, project: &str| client.find_vif(vif.into(), Tenant(vec![project.into()]));
+    let find =
+        |vif: &str, project: &str| client.0.find_vif(vif.into(), Tenant(vec![project.into()]));
     assert_eq!(find(&user, "tenant").await, Ok(vec!["racks".into()]));
     for (vif, project) in [(&*user, "other"), (&format!("{user}?a b"), "tenant")] {
         let error = find(vif, project).await.expect_err(vif);
@@ -226,4 +248,211 @@ async fn a_ramdisk_gets_no_port_in_a_network_of_another_project() {
     }
     assert_eq!(connect("private", "tenant").await, Ok(()));
     assert_eq!(of_machine(&simulator).len(), 1);
+}
+
+/// Creates something in the network service, and returns its id.
+fn create(simulator: &Simulator, kind: &str, fields: &Value) -> String {
+    let created = simulator.neutron("POST", &format!("{kind}s"), &json!({kind: fields}));
+    created[kind]["id"].as_str().expect("an id").to_owned()
+}
+
+/// A port that is active on a host.
+fn bound(network: &str, owner: &str, host: &str, kind: &str) -> Value {
+    json!({
+        "network_id": network, "device_owner": owner, "device_id": "an instance", "binding:host_id": host,
+        "binding:vnic_type": kind, "binding:profile": {"local_link_information": [{}]},
+    })
+}
+
+fn deleted_node() -> String {
+    Uuid::from_u128(9).to_string()
+}
+
+#[tokio::test]
+async fn ramdisk_ports_of_ironic_or_of_a_deleted_node_are_not_in_the_way() {
+    for has_instance in [false, true] {
+        let simulator = simulator().await;
+        let networks = ["racks", "cleaning"].map(|name| simulator.network(name).to_string());
+        for network in &networks {
+            let mut port = bound(network, "baremetal:none", &deleted_node(), "baremetal");
+            port["mac_address"] = MAC.into();
+            create(&simulator, "port", &port);
+        }
+        let user = simulator.user_port(&networks[0]);
+        let wish = wish(
+            (!has_instance).then_some("racks"),
+            Some(&user),
+            has_instance,
+        );
+        let node = wish.node.to_string();
+        assert_eq!(client(&simulator).connect(wish).await, Ok(()));
+        let ports = of_machine(&simulator);
+        assert!(ports.len() == 1 && ports[0].2 == node, "{ports:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_address_that_another_port_needs_is_a_final_refusal_that_names_the_port() {
+    for (owner, host, has_instance) in [
+        ("compute:nova", deleted_node(), false),
+        ("compute:nova", deleted_node(), true),
+        ("baremetal:none", NEIGHBOUR.to_string(), false),
+    ] {
+        let simulator = simulator().await;
+        let racks = simulator.network("racks").to_string();
+        let mut port = bound(&racks, owner, &host, "baremetal");
+        port["mac_address"] = MAC.into();
+        let (other, user) = (
+            create(&simulator, "port", &port),
+            simulator.user_port(&racks),
+        );
+        let wish = wish(
+            (!has_instance).then_some("racks"),
+            Some(&user),
+            has_instance,
+        );
+        let error = client(&simulator).connect(wish).await.expect_err(owner);
+        let names_both =
+            error.text.contains("mac address is in use") && error.text.contains(&other);
+        assert!(error.is_final && names_both, "{error:?}");
+        assert_eq!(
+            of_machine(&simulator),
+            [(owner.into(), racks.into(), host.into())]
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_vif_is_taken_from_a_deleted_node_and_one_in_use_is_refused_before_the_ramdisk_boots() {
+    for (host, kind, is_free) in [
+        (deleted_node(), "baremetal", true),
+        (NEIGHBOUR.to_string(), "baremetal", false),
+        ("hypervisor".to_owned(), "normal", false),
+    ] {
+        let simulator = simulator().await;
+        let racks = simulator.network("racks").to_string();
+        let vif = create(
+            &simulator,
+            "port",
+            &bound(&racks, "compute:nova", &host, kind),
+        );
+        let deployment = Connection {
+            checks_vifs: true,
+            ..wish(Some("racks"), Some(&vif), false)
+        };
+        for wish in [deployment, wish(None, Some(&vif), true)] {
+            match client(&simulator).connect(wish).await {
+                Ok(()) => assert!(is_free, "{host}"),
+                Err(error) => assert!(
+                    !is_free && error.is_final && error.text.contains("another host"),
+                    "{error:?}"
+                ),
+            }
+        }
+        assert_eq!(simulator.ports()[0]["binding:host_id"] != host, is_free);
+        assert_eq!(of_machine(&simulator).len(), usize::from(is_free));
+    }
+}
+
+#[tokio::test]
+async fn a_vif_in_a_routed_network_fits_the_segment_of_its_address_only() {
+    let simulator = simulator().await;
+    let network = simulator.network("routed").to_string();
+    let segment = create(
+        &simulator,
+        "segment",
+        &json!({"network_id": network, "physical_network": "right"}),
+    );
+    let without_address = simulator.user_port(&network);
+    create(
+        &simulator,
+        "subnet",
+        &json!({"network_id": network, "segment_id": segment, "ip_version": 4}),
+    );
+    let with_address = simulator.user_port(&network);
+    let client = client(&simulator);
+    let find = |vif: String| client.0.find_vif(vif.into(), Tenant::default());
+    assert_eq!(find(with_address).await, Ok(vec!["right".into()]));
+    assert_eq!(
+        find(without_address).await,
+        Ok(vec!["racks".into(), "right".into()])
+    );
+}
+
+#[tokio::test]
+async fn a_card_gets_an_address_for_each_stage_with_stateful_dhcpv6_and_an_extra_card_gets_none() {
+    for (version, mode, count) in [
+        (6, Some("dhcpv6-stateful"), 4),
+        (6, Some("slaac"), 1),
+        (4, None, 1),
+    ] {
+        let simulator = simulator().await;
+        let network = simulator.network("racks").to_string();
+        create(
+            &simulator,
+            "subnet",
+            &json!({"network_id": network, "ip_version": version, "ipv6_address_mode": mode}),
+        );
+        let mut wish = wish(Some("racks"), None, false);
+        wish.ramdisk
+            .as_mut()
+            .expect("it has")
+            .extra_cards
+            .push(Card {
+                address: Some("52:54:00:00:00:02".into()),
+                ..Card::default()
+            });
+        let client = client(&simulator);
+        assert_eq!(client.connect(wish.clone()).await, Ok(()));
+        let ports = simulator.ports();
+        let counts = ports
+            .iter()
+            .map(|port| port["fixed_ips"].as_array().map(Vec::len));
+        assert_eq!(Vec::from_iter(counts), [Some(count), Some(0)], "{mode:?}");
+        assert_eq!(client.connect(wish).await, Ok(()));
+        assert_eq!(simulator.ports(), ports);
+    }
+}
+
+#[tokio::test]
+async fn http_boot_gets_a_url_and_its_vendor_class_and_nothing_of_tftp() {
+    let simulator = simulator().await;
+    let user = simulator.user_port(&simulator.network("racks").to_string());
+    let (script, url) = ("http://baton/boot.ipxe", "http://baton/ipxe.efi");
+    let tftp = json!({
+        "tag:ipxe,67": script, "tag:!ipxe,67": "ipxe.efi", "66": "baton", "150": "baton", "server-ip-address": "baton",
+    });
+    let http = json!({"tag:ipxe,67": script, "tag:!ipxe,67": url, "60": "HTTPClient"});
+    for (loader, expected) in [
+        (Some(Loader::Tftp("ipxe.efi".into())), tftp),
+        (Some(Loader::Http(url.into())), http),
+        (None, json!({})),
+    ] {
+        let boot = loader.map(|loader| NetworkBoot {
+            script: script.into(),
+            server: "baton".into(),
+            loader,
+        });
+        let wish = Connection {
+            boot,
+            ..wish(None, Some(&user), true)
+        };
+        assert_eq!(client(&simulator).connect(wish).await, Ok(()));
+        let options = simulator.ports()[0]["extra_dhcp_opts"].take();
+        let pair = |one: &Value| {
+            (
+                one["opt_name"].as_str().unwrap().to_owned(),
+                one["opt_value"].clone(),
+            )
+        };
+        assert_eq!(
+            options
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(pair)
+                .collect::<Value>(),
+            expected
+        );
+    }
 }

@@ -134,6 +134,9 @@ section! {
     ipxe_bootfile_name: String = "undionly.kpxe";
     /// Boot file on that server for machines that boot in UEFI mode.
     uefi_ipxe_bootfile_name: String = "snponly.efi";
+    /// Directory in which the conductor has that file. It serves it to machines with the boot
+    /// interface `http-ipxe`.
+    ipxe_directory: PathBuf = "/usr/lib/ipxe";
     /// Directory for images, kernels and ramdisks. Unset: `images` in `cluster.data_dir`.
     instance_master_path: Option<PathBuf> = Nothing;
     /// Maximum size of this directory in MiB. baton leaves 2 GiB of the disk free in any case.

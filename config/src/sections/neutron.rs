@@ -40,6 +40,9 @@ login_section! {
     servicing_network_security_groups: Vec<String> = [];
     /// Connect all ports of a node for the deploy agent, not only those with `pxe_enabled`.
     add_all_ports: bool = false;
+    /// Number of addresses that a port of the ramdisk gets in a subnet with stateful DHCPv6.
+    /// Firmware, iPXE and the ramdisk each take one.
+    dhcpv6_stateful_address_count: u16 = 4, range(1, 16);
     /// With the network interface `neutron`: start a machine only when Neutron reports that its
     /// ports are active, and fail if Neutron cannot bind them. `fail_on_binding_failure` in the
     /// `driver_info` of a node overrides it, also for `flat`.

@@ -5,15 +5,17 @@ use baton_config::sections::{NeutronSection, PxeSection};
 use baton_model::authority::authors;
 use baton_model::driver::python::flag;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, BootMode, Network, Tenant};
-use baton_model::node::boot::wanted_mode;
+use baton_model::machine::{AgentFailure, BootMode, Flow, Network, Tenant};
+use baton_model::node::boot::{loads_ipxe_over_http, wanted_mode};
 use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::{BootWay, boots_from_volume};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::vif::{places, vif_of};
 use baton_model::object::{Kind, Object};
-use baton_model::port::network::{Card, Connection, NetworkBoot, Networks, RamdiskNetwork, Vif};
+use baton_model::port::network::{
+    Card, Connection, Loader, NetworkBoot, Networks, RamdiskNetwork, Vif,
+};
 use baton_model::state::{ClusterState, StateView};
 use hyper::Uri;
 use serde_json::{Map, Value};
@@ -142,8 +144,9 @@ impl Neutron {
         wanted: Network,
     ) -> Result<(), AgentFailure> {
         let wish = self.wish(&state.read(), node, wanted);
+        let is_node = |id| state.read().node(id).is_some();
         self.service
-            .connect(wish.map_err(AgentFailure::never)?)
+            .connect(wish.map_err(AgentFailure::never)?, &is_node)
             .await
     }
 
@@ -154,17 +157,16 @@ impl Neutron {
         node: &NodeRecord,
         wanted: Network,
     ) -> Result<Connection, &'static str> {
-        use ProvisionState::{DeployHold, Deploying, RescueWait, Rescuing, WaitCallBack};
+        use ProvisionState::{RescueWait, Rescuing};
+        let flow = Flow::of(node.provision_state);
         let is_flat = &*node.interfaces.network == "flat";
         let (has_instance, boots) = match wanted {
             Network::Instance => (true, boots_from_volume(node)),
-            // With `flat`, the instance is in the network in which it is deployed (Ironic `network/flat.py`).
+            // With `flat`, the ramdisk of an instance uses the ports of the instance (Ironic `network/flat.py`).
             Network::Ramdisk => (
                 is_flat
-                    && matches!(
-                        node.provision_state,
-                        Deploying | WaitCallBack | DeployHold | Rescuing | RescueWait
-                    ),
+                    && (matches!(flow, Some(Flow::Deploy | Flow::Service))
+                        || matches!(node.provision_state, Rescuing | RescueWait)),
                 BootWay::of(node) == Some(BootWay::Network),
             ),
             Network::Nothing => (false, false),
@@ -187,16 +189,29 @@ impl Neutron {
                 is_wanted,
             })
         });
+        let vifs: Vec<_> = vifs.collect();
+        let is_deployment = flow == Some(Flow::Deploy) && rewiring.is_none();
+        // Not earlier: a VIF may be attached while the ramdisk works (Ironic `configure_tenant_networks`).
+        if is_deployment && wanted == Network::Instance && !is_flat && vifs.is_empty() {
+            return Err(
+                "the node has no VIF, so its instance would be in no network; attach one with `baremetal node vif attach`",
+            );
+        }
         let awaits_switch = flag(&node.driver_info.to_map(), "fail_on_binding_failure")
             .unwrap_or(!is_flat && self.options.fail_on_port_binding_failure);
         let ramdisk = match network_of(&self.options, node) {
             _ if wanted != Network::Ramdisk || has_instance => None,
-            Some((network, tenant, groups)) => Some(RamdiskNetwork {
-                network: network.into(),
-                tenant,
-                security_groups: groups.into_iter().map(Into::into).collect(),
-                cards: self.boot_cards(state, node)?,
-            }),
+            Some((network, tenant, groups)) => {
+                let (cards, extra_cards) = self.ramdisk_cards(state, node)?;
+                Some(RamdiskNetwork {
+                    network: network.into(),
+                    tenant,
+                    security_groups: groups.into_iter().map(Into::into).collect(),
+                    cards,
+                    extra_cards,
+                    dhcpv6_addresses: self.options.dhcpv6_stateful_address_count.into(),
+                })
+            }
             // A flat network has whatever the ramdisk needs.
             None if is_flat => None,
             None => {
@@ -208,7 +223,8 @@ impl Neutron {
         Ok(Connection {
             node: node.id,
             ramdisk,
-            vifs: vifs.collect(),
+            vifs,
+            checks_vifs: is_deployment && wanted == Network::Ramdisk,
             // A late request of a former conductor may have bound a port that is no VIF any more.
             leaves_all: wanted == Network::Nothing || rewiring == Some(&Rewiring::CleanUp),
             boot: boots.then(|| self.boot(node)),
@@ -217,34 +233,51 @@ impl Neutron {
         })
     }
 
-    /// The cards that the ramdisk may use.
-    fn boot_cards(
+    /// The cards of the ramdisk that get an IP address, and those that are connected without one.
+    /// A ramdisk that does not boot over PXE may use any card (Ironic `add_ports_to_network`).
+    fn ramdisk_cards(
         &self,
         state: &ClusterState,
         node: &NodeRecord,
-    ) -> Result<Vec<Card>, &'static str> {
-        let ports = state.objects().of_node(node.id, Kind::Port, None);
-        let ports = ports.filter(|port| {
-            self.options.add_all_ports || flag(&port.body.to_map(), "pxe_enabled") != Some(false)
-        });
-        let cards: Vec<_> = ports.map(|port| card(state, node, port)).collect();
+    ) -> Result<(Vec<Card>, Vec<Card>), &'static str> {
+        let (mut cards, mut others) = (Vec::new(), Vec::new());
+        for port in state.objects().of_node(node.id, Kind::Port, None) {
+            let card = card(state, node, port);
+            if self.options.add_all_ports || flag(&port.body.to_map(), "pxe_enabled") != Some(false)
+            {
+                cards.push(card);
+            } else if matches!(BootWay::of(node), Some(BootWay::Media | BootWay::Http)) {
+                others.push(card);
+            }
+        }
+        if cards.is_empty() {
+            cards.append(&mut others);
+        }
         if cards.is_empty() {
             return Err("the node has no port that may boot from the network (pxe_enabled)");
         }
-        Ok(cards)
+        // Neutron cannot set a switch for the rest.
+        others.retain(|card| !card.links.is_empty());
+        Ok((cards, others))
     }
 
     fn boot(&self, node: &NodeRecord) -> NetworkBoot {
         let url = self.files_url.parse::<Uri>().unwrap_or_default();
-        let server = self.pxe.tftp_server.as_deref().or(url.host());
-        let loader = match wanted_mode(node) {
+        let file = match wanted_mode(node) {
             BootMode::Uefi => &self.pxe.uefi_ipxe_bootfile_name,
             BootMode::Bios => &self.pxe.ipxe_bootfile_name,
         };
+        let (server, loader) = if loads_ipxe_over_http(node) {
+            let loader = format!("{}/{file}", self.files_url);
+            (url.host(), Loader::Http(loader.into()))
+        } else {
+            let server = self.pxe.tftp_server.as_deref().or(url.host());
+            (server, Loader::Tftp(file.as_str().into()))
+        };
         NetworkBoot {
             script: format!("{}/boot.ipxe", self.files_url).into(),
-            tftp_server: server.unwrap_or_default().trim_matches(['[', ']']).into(),
-            loader: loader.as_str().into(),
+            server: server.unwrap_or_default().trim_matches(['[', ']']).into(),
+            loader,
         }
     }
 }

@@ -12,13 +12,14 @@ use baton_model::machine::Tenant;
 use baton_model::port::service::{Access, Service};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// Largest description of an image; usual ones have 2 KB, and a property has up to 64 KB.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
-/// Most images of one name that are looked at, in all projects together. Each may need a request for its members.
+/// Most images of one name that are read in one list. Each may need a request for its members.
 const NAMESAKES_MAX: usize = 100;
 /// Ids that a refusal lists: enough to see the mistake.
 const SHOWN_MAX: usize = 3;
@@ -157,17 +158,14 @@ impl Glance {
         tenant: &Tenant,
         refuse: impl Fn(String) -> ImageError,
     ) -> Result<Record, ImageError> {
-        let name = escape(name);
-        // Without `eq:`, Glance takes what stands before a colon in the name for an operator.
-        let query = format!("?name=eq:{name}&status=active&limit={NAMESAKES_MAX}");
-        let listing: Listing = self.read(access, &query).await?;
-        if listing.next.is_some() || listing.images.len() > NAMESAKES_MAX {
-            return Err(refuse(
-                "too many images have this name; use the id".to_owned(),
-            ));
+        let mut namesakes = self.list(access, name, "").await?;
+        if namesakes.is_none() {
+            namesakes = self.list_without_strangers(access, name, tenant).await?;
         }
+        let namesakes = namesakes
+            .ok_or_else(|| refuse("too many images have this name; use the id".to_owned()))?;
         let mut usable = Vec::new();
-        for record in listing.images {
+        for record in namesakes {
             if self.is_for(access, &record, tenant).await? {
                 usable.push(record);
             }
@@ -188,6 +186,44 @@ impl Glance {
                           image_source; check the name, or use the id";
             refuse(reason.to_owned())
         })
+    }
+
+    /// The active images of this name that pass `filter`; `None` if they fill more than a page.
+    async fn list(
+        &self,
+        access: &Access,
+        name: &str,
+        filter: &str,
+    ) -> Result<Option<Vec<Record>>, WebError> {
+        // Without `eq:`, Glance takes what stands before a colon in the name for an operator.
+        let query = format!(
+            "?name=eq:{}&status=active&limit={NAMESAKES_MAX}{filter}",
+            escape(name)
+        );
+        let Listing { images, next } = self.read(access, &query).await?;
+        Ok((next.is_none() && images.len() <= NAMESAKES_MAX).then_some(images))
+    }
+
+    /// Only the public images of this name, and those of `tenant` and of the login. An administrator's
+    /// list has those of all projects, so any project can fill it. Shared ones are left out: Glance
+    /// cannot list them for another project.
+    async fn list_without_strangers(
+        &self,
+        access: &Access,
+        name: &str,
+        tenant: &Tenant,
+    ) -> Result<Option<Vec<Record>>, WebError> {
+        let mut filters = vec!["&visibility=public".to_owned()];
+        let owners = tenant.0.iter().chain(&access.project);
+        filters.extend(owners.map(|owner| format!("&owner={}", escape(owner))));
+        let mut all = BTreeMap::new();
+        for filter in filters {
+            let Some(page) = self.list(access, name, &filter).await? else {
+                return Ok(None);
+            };
+            all.extend(page.into_iter().map(|record| (record.id, record)));
+        }
+        Ok(Some(all.into_values().collect()))
     }
 
     async fn access(&self, refused: Option<Access>) -> Result<Access, ImageError> {

@@ -10,9 +10,11 @@
 
 mod body;
 mod firmware;
+mod loader;
 mod range;
 
 pub use body::Served;
+pub(crate) use loader::HttpLoader;
 
 use crate::boot::{BootError, Boots, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters, RamdiskFiles};
 use crate::config_drive::{self, ConfigDrive};

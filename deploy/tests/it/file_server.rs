@@ -122,7 +122,8 @@ async fn answer(
         noted.push(asked.path.clone());
         noted.iter().filter(|path| **path == asked.path).count() - 1
     };
-    let page = pages.get(asked.path.split('?').next().unwrap_or_default());
+    let without_query = asked.path.split('?').next().unwrap_or_default();
+    let page = pages.get(&*asked.path).or_else(|| pages.get(without_query));
     let mut page = page.cloned();
     loop {
         page = match page {

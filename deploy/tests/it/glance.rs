@@ -227,3 +227,29 @@ async fn kernels_and_ramdisks_may_be_images_of_glance() {
         assert_eq!(kernel == disk(), visibility == "public", "{visibility}");
     }
 }
+
+#[tokio::test]
+async fn a_full_page_of_a_strangers_images_does_not_hide_a_public_one() {
+    let page =
+        |listing: Value| Page::Guarded("new", Box::new(Page::File(listing.to_string().into())));
+    let [mut public, mut private] = [record(), record()];
+    (public["visibility"], public["owner"]) = ("public".into(), OURS.into());
+    private["visibility"] = "private".into();
+    let pages = [
+        (
+            "/v2/images",
+            page(json!({ "images": vec![private; 100], "next": "/v2/images?marker=1" })),
+        ),
+        (
+            "/v2/images?name=eq:debian&status=active&limit=100&visibility=public",
+            page(json!({ "images": [public] })),
+        ),
+        (
+            "/v2/images?name=eq:debian&status=active&limit=100&owner=1111",
+            page(json!({ "images": [public] })),
+        ),
+    ];
+    let (_server, rig) = with_pages(record(), pages).await;
+    let image = rig.prepare(json!({ "image_source": "debian" })).await;
+    assert_eq!(image.unwrap().sha256(), sha256(&disk()));
+}

@@ -80,6 +80,12 @@ pub fn wanted_mode(node: &NodeRecord) -> BootMode {
         .unwrap_or(BootMode::Uefi)
 }
 
+/// Whether the firmware is to get iPXE by UEFI HTTP boot, where baton sets the DHCP options.
+#[must_use]
+pub fn loads_ipxe_over_http(node: &NodeRecord) -> bool {
+    matches!(&*node.interfaces.boot, "http-ipxe" | "http") && wanted_mode(node) == BootMode::Uefi
+}
+
 fn known_mode(node: &NodeRecord) -> Option<BootMode> {
     node.boot_mode.as_deref().and_then(BootMode::parse)
 }

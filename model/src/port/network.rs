@@ -28,8 +28,12 @@ pub struct RamdiskNetwork {
     pub tenant: Tenant,
     /// Ids of its security groups.
     pub security_groups: Vec<Box<str>>,
-    /// The cards.
+    /// The cards that get an IP address. One of them has to work.
     pub cards: Vec<Card>,
+    /// Further cards, which are connected without an IP address if that is possible.
+    pub extra_cards: Vec<Card>,
+    /// How many addresses a card gets in a subnet with stateful DHCPv6.
+    pub dhcpv6_addresses: usize,
 }
 
 /// A virtual interface of an instance.
@@ -48,10 +52,19 @@ pub struct Vif {
 pub struct NetworkBoot {
     /// The URL of the first iPXE script.
     pub script: Box<str>,
-    /// Where firmware without iPXE gets it: a host without brackets.
-    pub tftp_server: Box<str>,
+    /// The server where firmware without iPXE gets it: a host without brackets.
+    pub server: Box<str>,
     /// The file there.
-    pub loader: Box<str>,
+    pub loader: Loader,
+}
+
+/// How firmware gets iPXE.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Loader {
+    /// The name of a file on a TFTP server.
+    Tftp(Box<str>),
+    /// A URL for UEFI HTTP boot.
+    Http(Box<str>),
 }
 
 /// Where a machine is to be connected, whatever was before.
@@ -63,6 +76,8 @@ pub struct Connection {
     pub ramdisk: Option<RamdiskNetwork>,
     /// The virtual interfaces of its instance.
     pub vifs: Vec<Vif>,
+    /// Whether the VIFs that are not wanted now will be, so that it fails now if one cannot be bound.
+    pub checks_vifs: bool,
     /// Whether it also leaves networks that no record names (any more).
     pub leaves_all: bool,
     /// How it boots there, if it does so from the network.
@@ -71,10 +86,17 @@ pub struct Connection {
     pub awaits_switch: bool,
 }
 
+/// Whether a node has this UUID.
+pub type IsNode<'a> = &'a (dyn Fn(NodeId) -> bool + Send + Sync);
+
 /// A service that connects machines. Each call ends within a bounded time.
 pub trait Networks: Send + Sync {
-    /// Makes it so; what is so already is left alone.
-    fn connect(&self, wish: Connection) -> BoxFuture<'_, Result<(), AgentFailure>>;
+    /// Makes it so; what is so already is left alone, and so is what another node uses.
+    fn connect<'a>(
+        &'a self,
+        wish: Connection,
+        is_node: IsNode<'a>,
+    ) -> BoxFuture<'a, Result<(), AgentFailure>>;
 
     /// The physical networks in which a VIF can be used; none if any will do. Fails if it is not for this tenant.
     fn find_vif(

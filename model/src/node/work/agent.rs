@@ -279,10 +279,23 @@ fn restart(
         medium => {
             all.extend(medium.map(|url| Step::Send(BmcCommand::InsertMedia(url.into()))));
             all.extend(boot_from(view.node, device, persistent).map(Step::Send));
+            all.extend(prefer_http_boot(view, device, persistent));
         }
     }
     all.extend(start(view));
     all
+}
+
+/// Replaces PXE where Neutron's DHCP offers iPXE over HTTP. A BMC that cannot select HTTP boot keeps
+/// PXE, and the boot order of the firmware decides (Ironic `pxe_base.py`).
+fn prefer_http_boot(view: NodeView<'_>, device: BootDevice, persistent: bool) -> Option<Step> {
+    let node = view.node;
+    let is_wanted = device == BootDevice::Pxe
+        && boot::loads_ipxe_over_http(node)
+        && view.context.knobs.provided.has_networks(node)
+        && matches!(boot::manager(node, ""), Ok(PowerDriver::Redfish));
+    let order = order(node, BootDevice::UefiHttp, persistent);
+    is_wanted.then_some(Step::Try(BmcCommand::SetBootDevice(order)))
 }
 
 /// Has the machine boot the medium or the volume that its instance consists of, now and from now on; `None` if it is on a local disk.

@@ -220,3 +220,21 @@ fn an_undeployment_whose_lock_is_broken_is_cleaned_up_but_not_from_a_backup() {
     world.advance(SOON * 10);
     assert_eq!(world.agent.connected, [Network::Nothing]);
 }
+
+#[test]
+fn http_ipxe_selects_http_boot_where_neutron_offers_it() {
+    for (network, device) in [("neutron", BootDevice::UefiHttp), ("noop", BootDevice::Pxe)] {
+        let mut world = World::deployable(|node| {
+            node.interfaces.boot = "http-ipxe".into();
+            node.interfaces.network = network.into();
+        });
+        connected(&mut world);
+        world.verb(Verb::Deploy, json!({})).unwrap();
+        world.advance(Duration::from_secs(15));
+        let last = world.acted.iter().rev().find_map(|command| match command {
+            BmcCommand::SetBootDevice(order) => Some(order.device),
+            _ => None,
+        });
+        assert_eq!(last, Some(device), "{network}");
+    }
+}

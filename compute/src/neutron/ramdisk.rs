@@ -1,0 +1,111 @@
+//! The ports that baton creates for the ramdisk of the deploy agent (Ironic `common/neutron.py`,
+//! `add_ports_to_network`).
+
+use super::{NeutronClient, OWNER, binding, has_address, path_of};
+use crate::rest::text;
+use baton_model::machine::AgentFailure;
+use baton_model::port::network::{Card, Connection, IsNode, RamdiskNetwork};
+use serde_json::{Value, json};
+
+impl NeutronClient {
+    /// Creates the ports of the ramdisk, and deletes those that are not wanted (any more). Returns
+    /// the ports that have an IP address.
+    pub(super) async fn connect_ramdisk(
+        &self,
+        wish: &Connection,
+        is_node: IsNode<'_>,
+    ) -> Result<Vec<Value>, AgentFailure> {
+        let (mut network, mut cards) = (Value::Null, Vec::new());
+        if let Some(wanted) = &wish.ramdisk {
+            network = self.network(&wanted.network, &wanted.tenant).await?;
+            cards.extend(wanted.cards.iter().chain(&wanted.extra_cards));
+        }
+        let mut kept = Vec::new();
+        let mut found = self.ports("device_id", wish).await?;
+        found.retain(|port| port["device_owner"] == OWNER);
+        for port in found {
+            if port["network_id"] == network["id"]
+                && cards.iter().any(|card| has_address(&port, card))
+            {
+                kept.push(port);
+            } else {
+                self.0.tell("DELETE", &path_of(&port), Value::Null).await?;
+            }
+        }
+        let Some(wanted) = &wish.ramdisk else {
+            return Ok(Vec::new());
+        };
+        let port_of = |card: &Card| kept.iter().find(|port| has_address(port, card)).cloned();
+        let mut ports = Vec::new();
+        for card in &wanted.cards {
+            let port = if let Some(port) = port_of(card) {
+                self.keep(wish, port).await?
+            } else {
+                let port = new_port(wish, wanted, &network, card);
+                self.create(port, wish, card, is_node).await?
+            };
+            ports.push(self.add_addresses(port, wanted.dhcpv6_addresses).await?);
+        }
+        for card in &wanted.extra_cards {
+            if port_of(card).is_some() {
+                continue;
+            }
+            let mut port = new_port(wish, wanted, &network, card);
+            port["fixed_ips"] = json!([]);
+            match self.create(port, wish, card, is_node).await {
+                Err(error) if error.is_final => {
+                    tracing::warn!(node = %wish.node, %error, "could not connect a port without pxe_enabled");
+                }
+                created => drop(created?),
+            }
+        }
+        Ok(ports)
+    }
+
+    async fn create(
+        &self,
+        port: Value,
+        wish: &Connection,
+        card: &Card,
+        is_node: IsNode<'_>,
+    ) -> Result<Value, AgentFailure> {
+        self.delete_leftovers(wish, card, is_node).await?;
+        match self
+            .0
+            .ask("POST", "ports", json!({"port": port}), "port")
+            .await
+        {
+            Err(error) => Err(self.explain(error, &port, wish, card, is_node).await),
+            created => created,
+        }
+    }
+
+    /// Gives a port `count` addresses in its subnet with stateful DHCPv6. Firmware, iPXE and ramdisk
+    /// identify themselves differently, so each takes a lease of its own.
+    async fn add_addresses(&self, port: Value, count: usize) -> Result<Value, AgentFailure> {
+        let mut all = port["fixed_ips"].as_array().cloned().unwrap_or_default();
+        let Some(first) = all.iter().find(|ip| text(&ip["ip_address"]).contains(':')) else {
+            return Ok(port);
+        };
+        let subnet = first["subnet_id"].clone();
+        let has = all.iter().filter(|ip| ip["subnet_id"] == subnet).count();
+        if has >= count
+            || self.subnet(text(&subnet)).await?["ipv6_address_mode"] != "dhcpv6-stateful"
+        {
+            return Ok(port);
+        }
+        all.resize(all.len() + count - has, json!({"subnet_id": subnet}));
+        self.change(&port, json!({"fixed_ips": all})).await
+    }
+}
+
+fn new_port(wish: &Connection, wanted: &RamdiskNetwork, network: &Value, card: &Card) -> Value {
+    let mut port = binding(wish, card, &Value::Null);
+    port["network_id"] = network["id"].clone();
+    port["device_id"] = wish.node.to_string().into();
+    port["device_owner"] = OWNER.into();
+    if !wanted.security_groups.is_empty() {
+        port["security_groups"] = json!(wanted.security_groups);
+    }
+    port
+}

@@ -1,0 +1,71 @@
+//! [`HttpLoader`]: iPXE for UEFI HTTP boot. It is the same for all machines, and no secret.
+
+use super::Served;
+use baton_config::sections::PxeSection;
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
+use hyper::{Method, Request, Response};
+use std::io;
+use std::path::PathBuf;
+
+pub(crate) struct HttpLoader {
+    /// The path in its URL.
+    path: String,
+    file: PathBuf,
+}
+
+impl HttpLoader {
+    pub(crate) fn new(options: &PxeSection) -> Self {
+        let name = &options.uefi_ipxe_bootfile_name;
+        Self {
+            path: format!("/{name}"),
+            file: options.ipxe_directory.join(name),
+        }
+    }
+
+    /// `None` if the request is for something else, or the file is missing.
+    pub(crate) async fn serve<B>(&self, request: &Request<B>) -> Option<Response<Served>> {
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+        if !is_read || request.uri().path() != self.path {
+            return None;
+        }
+        let opened = self.open().await.inspect_err(|error| {
+            let file = self.file.display();
+            tracing::warn!(%file, %error, "a machine cannot load iPXE; check ipxe_directory in [pxe]");
+        });
+        opened.ok()
+    }
+
+    async fn open(&self) -> io::Result<Response<Served>> {
+        let file = tokio::fs::File::open(&self.file).await?;
+        let bytes = file.metadata().await?.len();
+        let mut response = Response::new(Served::new(Box::new(file.into_std().await), bytes));
+        let headers = response.headers_mut();
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/efi"));
+        headers.insert(CONTENT_LENGTH, bytes.into());
+        Ok(response)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http_body_util::BodyExt as _;
+
+    #[tokio::test]
+    async fn only_the_configured_file_is_served() {
+        let directory = tempfile::tempdir().unwrap();
+        let loader = HttpLoader::new(&PxeSection {
+            ipxe_directory: directory.path().to_owned(),
+            ..PxeSection::default()
+        });
+        let get = |path: &str| Request::get(path).body(()).unwrap();
+        assert!(loader.serve(&get("/snponly.efi")).await.is_none());
+        for name in ["snponly.efi", "other"] {
+            std::fs::write(directory.path().join(name), "MZ").unwrap();
+        }
+        assert!(loader.serve(&get("/other")).await.is_none());
+        let response = loader.serve(&get("/snponly.efi")).await.unwrap();
+        assert_eq!(response.headers()[CONTENT_TYPE], "application/efi");
+        assert_eq!(response.collect().await.unwrap().to_bytes(), "MZ");
+    }
+}
