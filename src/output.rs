@@ -1,9 +1,13 @@
 //! The only place that writes to the terminal. The log is another thing: it goes through `tracing`.
+//!
+//! What is printed may quote users and machines, so control sequences in it are escaped.
 
+use baton_model::text::for_terminal;
 use std::io::{ErrorKind, Write as _, stderr, stdout};
 
 /// Prints a text on standard output. A reader that went away (`baton config show | head`) is no error.
 pub(crate) fn print(text: &str) {
+    let text = for_terminal(text);
     let newline = if text.ends_with('\n') { "" } else { "\n" };
     let mut out = stdout().lock();
     let written = write!(out, "{text}{newline}").and_then(|()| out.flush());
@@ -21,5 +25,5 @@ pub(crate) fn warn(text: &str) {
 
 /// Prints a text on standard error; when even that fails there is nobody left to tell.
 pub(crate) fn complain(text: &str) {
-    drop(writeln!(stderr().lock(), "{text}"));
+    drop(writeln!(stderr().lock(), "{}", for_terminal(text)));
 }

@@ -2,6 +2,7 @@
 
 use super::ClientError;
 use baton_model::causes::with_causes;
+use baton_model::text::for_terminal;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
@@ -20,7 +21,9 @@ pub(super) async fn repeat(
 ) -> Result<(), ClientError> {
     let mut text = look().await?;
     while io::stdout().is_terminal() {
-        tell(&format!("{CLEAR}{}", cut_to_screen(&text)));
+        // `tell` would escape it. If it cannot be written, `tell` reports that.
+        drop(write!(io::stdout(), "{CLEAR}"));
+        tell(&cut_to_screen(&for_terminal(&text)));
         tokio::time::sleep(EVERY).await;
         text = match look().await {
             Ok(text) => text,
@@ -46,7 +49,7 @@ pub(super) fn confirm(question: &str) -> bool {
     if !answers.is_terminal() {
         return true;
     }
-    let asked = write!(out, "{question} [y/N] ").and_then(|()| out.flush());
+    let asked = write!(out, "{} [y/N] ", for_terminal(question)).and_then(|()| out.flush());
     let mut answer = String::new();
     asked.and_then(|()| answers.read_line(&mut answer)).is_ok()
         && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")

@@ -91,7 +91,11 @@ fn operation(lock: &Value) -> String {
 pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     let live = &node["live"];
     let mut lines = vec![format!("{} ({})", word(&node["name"]), word(&node["uuid"]))];
-    let mut line = |name: &str, text: String| lines.push(format!("  {name:<12}{text}"));
+    // A line feed in a value must not begin what looks like another field.
+    let mut line = |name: &str, text: String| {
+        let text = text.replace('\n', &format!("\n{:14}", ""));
+        lines.push(format!("  {name:<12}{text}"));
+    };
     let from = &node["power_state_from"];
     let mut power = word(&node["power_state"]);
     if let Some(cause) = from["cause"].as_str() {

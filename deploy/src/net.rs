@@ -3,6 +3,7 @@
 //! Agents are asked some ten times in a deployment and image servers once per image, so no connection is kept.
 
 use baton_model::causes::with_causes;
+pub(crate) use baton_model::text::one_line as printable;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -99,19 +100,6 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
 /// A text as one part of a path or query.
 pub(crate) fn escape(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
-}
-
-/// A peer's words, fit for a message: on one line and cut.
-pub(crate) fn printable(text: &str, chars_max: usize) -> String {
-    let words = text.split(|c: char| c.is_whitespace() || c.is_control());
-    let line = words
-        .filter(|word| !word.is_empty())
-        .collect::<Vec<_>>()
-        .join(" ");
-    match line.char_indices().nth(chars_max) {
-        Some((end, _)) => format!("{}…", line.get(..end).unwrap_or_default()),
-        None => line,
-    }
 }
 
 #[cfg(test)]

@@ -35,4 +35,5 @@ pub mod port;
 pub mod secret;
 pub mod session;
 pub mod state;
+pub mod text;
 pub mod url;

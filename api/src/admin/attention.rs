@@ -14,6 +14,7 @@ use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::ownership::without_route;
 use baton_model::state::ConductorStatus;
+use baton_model::text::one_line;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -101,7 +102,7 @@ fn gist(trouble: Trouble, node: &NodeRecord) -> String {
         }
     });
     let words: Vec<&str> = words.collect();
-    words.join(" ").chars().take(GIST_CHARS_MAX).collect()
+    one_line(&words.join(" "), GIST_CHARS_MAX)
 }
 
 fn known_rack(node: &NodeRecord) -> Option<String> {

@@ -7,6 +7,7 @@
 
 use super::reset_type::{ResetSet, ResetType};
 use baton_model::machine::{Health, PowerReading};
+use baton_model::text::is_printable;
 use hyper::Uri;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
@@ -275,13 +276,10 @@ pub(super) fn printable(text: &str) -> String {
     let mut out: String = text
         .chars()
         .map(|character| {
-            // The others break the line, or reverse the text that follows.
-            if character.is_control()
-                || matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
-            {
-                ' '
-            } else {
+            if is_printable(character) {
                 character
+            } else {
+                ' '
             }
         })
         .take(TEXT_CHARS_MAX)

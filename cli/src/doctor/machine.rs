@@ -7,6 +7,7 @@ use baton_api::client::Client;
 use baton_config::Config;
 use baton_model::causes::with_causes;
 use baton_model::hardware::glance_id;
+use baton_model::url::Url;
 use hyper::{Method, Uri};
 use serde_json::Value;
 use std::path::Path;
@@ -111,8 +112,7 @@ pub(crate) async fn fetch(what: &str, url: &str) -> Found {
     }
     let parsed = url.parse::<Uri>().ok();
     let parts = parsed.as_ref().and_then(|url| {
-        // Without what stands before `@`, which may be a password.
-        let host = url.authority()?.as_str().rsplit('@').next()?;
+        let host = Url::split(url.authority()?.as_str()).host;
         Some((format!("{}://{host}", url.scheme_str()?), url))
     });
     let Some((base, url)) = parts else {

@@ -1,6 +1,8 @@
 //! Makes what a machine prints safe for a terminal. Text, colours, cursor movement and erasing pass. Everything else is dropped:
 //! it could set the clipboard or the title, or make the terminal answer as if its user had typed.
 
+use crate::text::is_printable;
+
 /// The longest sequence that passes. Two 24-bit colours need 36 bytes.
 const SEQUENCE_MAX: usize = 48;
 /// Last characters of the control sequences that only draw (ECMA-48 §8.3, and `r`, `s`, `u` of DEC and SCO).
@@ -85,7 +87,7 @@ impl Filter {
     fn character(&mut self, byte: u8, out: &mut String) {
         self.held.push(byte);
         match str::from_utf8(&self.held) {
-            Ok(text) => out.extend(text.chars().filter(|one| is_harmless(*one))),
+            Ok(text) => out.extend(text.chars().filter(|one| is_printable(*one))),
             Err(error) if error.error_len().is_none() => return,
             Err(_) => {
                 out.push(char::REPLACEMENT_CHARACTER);
@@ -97,12 +99,6 @@ impl Filter {
         }
         self.held.clear();
     }
-}
-
-/// Neither a control character, nor one that reverses the text after it.
-fn is_harmless(character: char) -> bool {
-    !character.is_control()
-        && !matches!(character, '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]

@@ -1,0 +1,78 @@
+//! Text from users, machines and other servers, made safe for a terminal.
+
+use std::borrow::Cow;
+
+/// Whether a terminal only draws this character. The others can run a control sequence, break the
+/// line, or reverse the text that follows.
+#[must_use]
+pub fn is_printable(character: char) -> bool {
+    !character.is_control()
+        && !matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Writes each character that is not printable as `\uXXXX`, except line feed and tab. JSON and TOML
+/// keep their meaning, since they read the same escape.
+#[must_use]
+pub fn for_terminal(text: &str) -> Cow<'_, str> {
+    let is_safe = |character: char| is_printable(character) || matches!(character, '\n' | '\t');
+    if text.chars().all(is_safe) {
+        return text.into();
+    }
+    let mut safe = String::with_capacity(text.len());
+    for character in text.chars() {
+        if is_safe(character) {
+            safe.push(character);
+        } else {
+            safe.push_str(&format!("\\u{:04x}", u32::from(character)));
+        }
+    }
+    safe.into()
+}
+
+/// The words of a text on one line. More than `chars_max` characters are cut, between two words
+/// unless that loses half of them, and followed by `…`.
+#[must_use]
+pub fn one_line(text: &str, chars_max: usize) -> String {
+    let words = text.split(|character: char| character.is_whitespace() || !is_printable(character));
+    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+    let line = words.join(" ");
+    let Some((limit, _)) = line.char_indices().nth(chars_max) else {
+        return line;
+    };
+    let space = line.bytes().take(limit + 1).rposition(|byte| byte == b' ');
+    let end = space.filter(|space| *space > limit / 2).unwrap_or(limit);
+    format!("{}…", &line[..end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use serde_json::{Value, json};
+
+    const ODD: &str = "[aä \n\r\t\\\\\"\u{1b}\u{7}\u{7f}\u{9b}\u{202e}\u{2066}]{0,24}";
+
+    #[test]
+    fn a_long_text_is_cut_between_words() {
+        assert_eq!(one_line("no\r\n such  image\u{7}", 13), "no such image");
+        assert_eq!(one_line("no such image here", 13), "no such image…");
+        assert_eq!(one_line("no such image here", 12), "no such…");
+        assert_eq!(one_line("a bcdefghijklmnop", 8), "a bcdefg…");
+    }
+
+    proptest! {
+        #[test]
+        fn only_lines_of_printable_text_are_left(text in ODD, chars_max in 0..30_usize) {
+            let safe = for_terminal(&text).replace(['\n', '\t'], "") + &one_line(&text, chars_max);
+            prop_assert!(safe.chars().all(|c| c == 'ä' || c == '…' || (' '..='~').contains(&c)), "{:?}", safe);
+            prop_assert!(one_line(&text, chars_max).chars().count() <= chars_max + 1);
+        }
+
+        #[test]
+        fn json_keeps_its_meaning(text in ODD) {
+            let document = json!({"text": text});
+            let printed = for_terminal(&format!("{document:#}")).parse::<Value>();
+            prop_assert_eq!(printed.unwrap(), document);
+        }
+    }
+}
