@@ -6,6 +6,7 @@
 
 use crate::http::identity::{Identity, Peer};
 use crate::http::out::time;
+use crate::http::query::parse_json;
 use crate::http::request_id;
 use axum::response::Response;
 use baton_model::env::Clock;
@@ -158,7 +159,7 @@ fn hash_of(line: &Map<String, Value>) -> String {
 
 /// The text of a body without its secrets, cut.
 fn body(bytes: &[u8]) -> Value {
-    let mut value = match serde_json::from_slice(bytes) {
+    let mut value = match parse_json(bytes) {
         Ok(value) => value,
         Err(_) if bytes.is_empty() => return Value::Null,
         Err(_) => return "not JSON".into(),

@@ -120,7 +120,7 @@ pub async fn answer_operator<B>(
     request: Request<B>,
 ) -> Response
 where
-    B: hyper::body::Body<Data = Bytes> + Send,
+    B: hyper::body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
     let (parts, body) = request.into_parts();

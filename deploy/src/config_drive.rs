@@ -16,7 +16,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::{Map, Value};
 use std::fmt;
-use std::io::{Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 
 /// Largest drive: the agent makes a partition of this size for it.
 const DRIVE_BYTES_MAX: usize = 64 << 20;
@@ -153,12 +153,16 @@ fn check(packed: &[u8]) -> Result<(), ConfigDriveError> {
     if !packed.starts_with(b"\x1f\x8b") {
         return Err(ConfigDriveError::Content("not compressed with gzip"));
     }
+    // Only the marks are kept: a request of 100 KB can unpack to the full size.
     let mut drive = Vec::new();
-    let unpacking = GzDecoder::new(packed)
-        .take(DRIVE_BYTES_MAX as u64 + 1)
+    let mut unpacked = GzDecoder::new(packed).take(DRIVE_BYTES_MAX as u64 + 1);
+    let start = unpacked
+        .by_ref()
+        .take(ISO_MARK.end as u64)
         .read_to_end(&mut drive);
-    unpacking.map_err(|_| ConfigDriveError::Content("damaged"))?;
-    check_size(drive.len())?;
+    let rest = start.and_then(|_| io::copy(&mut unpacked, &mut io::sink()));
+    let rest = rest.map_err(|_| ConfigDriveError::Content("damaged"))?;
+    check_size(usize::try_from(rest).map_or(usize::MAX, |rest| drive.len() + rest))?;
     if is_drive(&drive) {
         Ok(())
     } else {

@@ -22,8 +22,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// KiB of all drives that wait for the object store: as much as the API reads at a time, and thousands of usual drives.
+/// KiB of all drives that wait for the object store: more than the API reads at a time, and thousands of usual drives.
 const WAITING_KIB_MAX: usize = 256 << 10;
+
+/// Drives that are checked or packed at a time. Each takes a thread, and several times its size.
+const THREADS_MAX: usize = 2;
 
 /// No change of a record can be larger. The cluster would refuse it too, but could not say what to do.
 const RECORD_BYTES_MAX: usize = 1 << 20;
@@ -34,6 +37,7 @@ pub struct DriveKeeper {
     lifetime: Duration,
     clock: Arc<dyn Clock>,
     room: Semaphore,
+    threads: Arc<Semaphore>,
 }
 
 impl DriveKeeper {
@@ -60,6 +64,7 @@ impl DriveKeeper {
             lifetime: config.conductor.configdrive_swift_temp_url_duration,
             clock,
             room: Semaphore::new(WAITING_KIB_MAX),
+            threads: Arc::new(Semaphore::new(THREADS_MAX)),
         })
     }
 }
@@ -67,23 +72,20 @@ impl DriveKeeper {
 impl Drives for DriveKeeper {
     fn check(&self, drive: Value) -> BoxFuture<'static, Result<(), Box<str>>> {
         let is_recorded = self.container.is_none();
-        let check = move || match ConfigDrive::read(&drive) {
-            // Ironic takes every base64 text. What is in it matters to a machine that gets it, and fails its deployment.
-            Err(error) if !matches!(error, ConfigDriveError::Content(_)) => {
-                Err(error.to_string().into())
-            }
-            _ if is_recorded && drive.to_string().len() > RECORD_BYTES_MAX => {
+        let check = move || {
+            if is_recorded && !fits_in_record(&drive) {
                 let reason = "The config drive has more than 1 MiB. Give its URL instead, or have the operator set \
                               `deploy.configdrive_use_object_store`.";
-                Err(reason.into())
+                return Err(reason.into());
             }
-            _ => Ok(()),
+            match ConfigDrive::read(&drive) {
+                // Ironic takes every base64 text. What is in it matters to a machine that gets it, and fails its deployment.
+                Ok(_) | Err(ConfigDriveError::Content(_)) => Ok(()),
+                Err(error) => Err(error.to_string().into()),
+            }
         };
-        Box::pin(async {
-            background::run(check)
-                .await
-                .map_err(|error| error.to_string())?
-        })
+        let threads = Arc::clone(&self.threads);
+        Box::pin(async { run(threads, check).await? })
     }
 
     fn keep(&self, node: Arc<NodeRecord>, drive: Value) -> BoxFuture<'_, Result<Value, Box<str>>> {
@@ -91,8 +93,8 @@ impl Drives for DriveKeeper {
             let Some(container) = &self.container else {
                 return Ok(drive);
             };
-            let object = background::run(move || object(&node, &drive).ok_or(drive)).await;
-            let (name, text) = match object.map_err(|error| error.to_string())? {
+            let object = move || object(&node, &drive).ok_or(drive);
+            let (name, text) = match run(Arc::clone(&self.threads), object).await? {
                 Ok(object) => object,
                 Err(as_it_is) => return Ok(as_it_is),
             };
@@ -107,6 +109,27 @@ impl Drives for DriveKeeper {
             Ok(address.expose().into())
         })
     }
+}
+
+fn fits_in_record(drive: &Value) -> bool {
+    // A drive that is far too large has one long text, and need not be copied to see that.
+    let text = drive.get("user_data").unwrap_or(drive).as_str();
+    text.unwrap_or_default().len() <= RECORD_BYTES_MAX
+        && drive.to_string().len() <= RECORD_BYTES_MAX
+}
+
+/// Runs `work` in the background. The thread holds the permit, since it outlasts a client that
+/// disconnects.
+async fn run<T: Send + 'static>(
+    threads: Arc<Semaphore>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Box<str>> {
+    let permit = threads.acquire_owned().await;
+    let done = background::run(move || {
+        let _permit = permit;
+        work()
+    });
+    done.await.map_err(|error| error.to_string().into())
 }
 
 /// Name and content of a drive in the store; `None` for an address, and for what no machine could use.

@@ -101,6 +101,74 @@ impl<'de> Deserialize<'de> for Json {
     }
 }
 
+/// Most values in a document from outside. Parsed, they take up to 61 MiB. The inventory of a large
+/// server has some thousand, and an Ignition file about ten for each file that it writes.
+pub const VALUES_MAX: usize = 100_000;
+
+/// Most memory that a parsed value takes besides its text: an object with one key is a whole node
+/// of a B-tree.
+pub const VALUE_BYTES: usize = 640;
+
+/// Measures a JSON text without parsing it, also while it arrives.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    /// The values within objects and lists. An empty object or list counts as if it had one.
+    pub values: usize,
+    /// The deepest nesting.
+    pub deepest: u32,
+    depth: u32,
+    in_string: bool,
+    escaped: bool,
+}
+
+impl Size {
+    /// The size of a whole text.
+    #[must_use]
+    pub fn of(text: &[u8]) -> Self {
+        let mut size = Self::default();
+        size.add(text);
+        size
+    }
+
+    /// Counts the next part of the text.
+    pub fn add(&mut self, text: &[u8]) {
+        for chunk in text.chunks(1024) {
+            // Most of a large body is one string, and `contains` is much faster than the loop.
+            let is_plain = || !chunk.contains(&b'"') && !chunk.contains(&b'\\');
+            if self.in_string && !self.escaped && is_plain() {
+                continue;
+            }
+            for byte in chunk {
+                match (self.in_string, byte) {
+                    (true, _) if self.escaped => self.escaped = false,
+                    (true, b'\\') => self.escaped = true,
+                    (_, b'"') => self.in_string = !self.in_string,
+                    (false, b',') => self.values += 1,
+                    (false, b'{' | b'[') => {
+                        self.values += 1;
+                        self.depth = self.depth.saturating_add(1);
+                        self.deepest = self.deepest.max(self.depth);
+                    }
+                    (false, b'}' | b']') => self.depth = self.depth.saturating_sub(1),
+                    _ => {}
+                }
+            }
+        }
+    }
+}
+
+/// Parses the response of a server that a tenant may control, such as an agent.
+///
+/// # Errors
+/// It is no JSON, or has more than [`VALUES_MAX`] values.
+pub fn parse_bounded(text: &[u8]) -> Result<Value, serde_json::Error> {
+    if Size::of(text).values > VALUES_MAX {
+        let reason = format!("more than {VALUES_MAX} values");
+        return Err(serde_json::Error::custom(reason));
+    }
+    serde_json::from_slice(text)
+}
+
 /// The keys of a valid JSON object, each with the text of its value. A parsed value can take thirty times the memory.
 pub fn members(mut rest: &str) -> impl Iterator<Item = (String, &str)> {
     fn next<'a, T: DeserializeOwned>(rest: &mut &'a str) -> Option<(T, &'a str)> {
@@ -124,8 +192,27 @@ mod tests {
     use proptest::test_runner::RngSeed;
     use serde_json::json;
 
+    #[test]
+    fn too_many_values_are_not_parsed() {
+        let list = |values: usize| json!(vec![0; values]).to_string();
+        assert!(parse_bounded(list(VALUES_MAX).as_bytes()).is_ok());
+        let refused = parse_bounded(list(VALUES_MAX + 1).as_bytes()).unwrap_err();
+        assert!(refused.to_string().contains("values"), "{refused}");
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #[test]
+        fn the_size_depends_neither_on_strings_nor_on_how_the_text_arrives(
+            odd in r#"[{}\[\]",\\ä]*"#, plain in 0..3000_usize, part in 1..2000_usize,
+        ) {
+            let text = format!("{odd}{}{odd}", ",".repeat(plain));
+            let written = json!({&text: [text, {"a": null}, 1]}).to_string();
+            let mut size = Size::default();
+            written.as_bytes().chunks(part).for_each(|part| size.add(part));
+            prop_assert_eq!((size.values, size.deepest), (5, 3));
+        }
+
         #[test]
         fn members_are_those_of_the_parsed_object(key in r#"[{}",:\\ä ]*"#, text in ".*", number: i64) {
             let all = json!({&key: text, "n": number, "o": {&key: [null, text]}, "z": true});

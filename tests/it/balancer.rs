@@ -6,9 +6,12 @@ use crate::rack::{Place, Rack};
 use crate::support::{BATON, eventually};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::{Child, Command, Output};
 
 const RUNBOOK: &str = include_str!("../../docs/how-to/create-a-cluster.md");
+
+/// The exit code of curl if the connection ends during the TLS handshake.
+const CURL_TLS_FAILED: i32 = 35;
 
 struct Ended(Child);
 
@@ -81,11 +84,26 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     for _ in 0..20 {
         assert!(asks());
     }
+    // The last conductor still runs, but cannot serve. The balancer closes connections then,
+    // which curl reports in another way than a response with 503.
+    let second = (1..=3).find(|number| *number != leader).unwrap();
+    rack.at_mut(second).kill();
+    let is_taken_out = || request(port, &certs).status.code() == Some(CURL_TLS_FAILED);
+    eventually("no server", || {
+        (0..10).all(|_| is_taken_out()).then_some(())
+    });
+    rack.at_mut(second).start();
+    eventually("a response again", || asks().then_some(()));
     drop(balancer);
 }
 
-/// One request of a client that knows the shared name only.
 fn asks(port: u16, certs: &Path) -> bool {
+    let answer = request(port, certs);
+    answer.status.success() && answer.stdout.starts_with(b"{\"nodes\":[")
+}
+
+/// One request of a client that knows the shared name only.
+fn request(port: u16, certs: &Path) -> Output {
     let url = format!("https://baremetal.example:{port}/v1/nodes");
     let place = format!("baremetal.example:{port}:127.0.0.1:{port}");
     let mut curl = Command::new("curl");
@@ -98,6 +116,5 @@ fn asks(port: u16, certs: &Path) -> bool {
         &place,
         "--cacert",
     ]);
-    let answer = curl.arg(certs.join("ca.pem")).arg(url).output().unwrap();
-    answer.status.success() && answer.stdout.starts_with(b"{\"nodes\":[")
+    curl.arg(certs.join("ca.pem")).arg(url).output().unwrap()
 }

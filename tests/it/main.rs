@@ -24,6 +24,7 @@ mod identity;
 mod inspection;
 mod interruptions;
 mod keystone;
+mod limits;
 mod live;
 mod locks;
 mod manual;

@@ -1,13 +1,16 @@
 //! The bodies of requests: how large they may be, how long they may take, and how their text is encoded.
 
+use super::budget::Reservation;
 use super::error::ApiError;
+use super::query::too_complex;
+use axum::body::Body;
 use axum::http::StatusCode;
-use axum::http::request::Parts;
+use baton_model::json::{Size, VALUE_BYTES, VALUES_MAX};
 use bytes::Bytes;
-use http_body_util::{BodyExt, LengthLimitError, Limited};
-use std::error::Error;
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Body as _;
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// Largest body of most requests (Ironic `[api]max_json_body_size`).
@@ -15,77 +18,164 @@ pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
 /// Largest body of `PUT …/states/provision`, which may carry a config drive, and of an agent's inventory, with which it sends its
 /// logs.
 const LARGE_BODY_BYTES_MAX: usize = 64 << 20;
-/// How many bodies above [`BODY_BYTES_MAX`] are read at once; together they take at most 256 MiB.
-const LARGE_BODIES_MAX: usize = 4;
+/// Most values of an agent's inspection data. It is parsed in parts, and an inspection goes on
+/// without the collectors' data if that is too large, so only what no machine sends is refused.
+const INSPECTION_VALUES_MAX: usize = 10 * VALUES_MAX;
 /// How long a client may take to send its body. A config drive of 64 MiB over 10 Mbit/s takes 54 s.
 const BODY_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Reads bodies.
-pub(crate) struct Bodies {
-    large: Semaphore,
-}
+/// How long the client of a refused request may pause before its connection is closed. A lost
+/// packet is sent again sooner.
+const DISCARD_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-impl Default for Bodies {
-    fn default() -> Self {
-        Self {
-            large: Semaphore::new(LARGE_BODIES_MAX),
+/// A body on its connection. If it is dropped, the rest is read and discarded: most clients send
+/// all of it before they read, and would get a reset connection in place of the response.
+pub(super) struct Unread(pub(super) Body);
+
+impl Drop for Unread {
+    fn drop(&mut self) {
+        if self.0.is_end_stream() {
+            return;
+        }
+        let mut rest = Limited::new(std::mem::take(&mut self.0), 2 * LARGE_BODY_BYTES_MAX);
+        let discard = async move {
+            while matches!(
+                timeout(DISCARD_PAUSE_MAX, rest.frame()).await,
+                Ok(Some(Ok(_)))
+            ) {}
+        };
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(timeout(BODY_READ_TIMEOUT, discard));
         }
     }
 }
 
-impl Bodies {
-    /// The body of a request, as UTF-8 if it says how it is encoded. `request` has the path that routes know.
-    pub(crate) async fn read<B>(&self, request: &Parts, body: B) -> Result<Bytes, ApiError>
-    where
-        B: hyper::body::Body<Data = Bytes> + Send,
-        B::Error: Into<Box<dyn Error + Send + Sync>>,
-    {
-        if body.is_end_stream() {
-            return Ok(Bytes::new());
-        }
-        let path = request.uri.path();
-        let large_allowed = path.ends_with("/states/provision") || path == "/continue_inspection";
-        let limit = if large_allowed {
-            LARGE_BODY_BYTES_MAX
-        } else {
-            BODY_BYTES_MAX
+/// The body of a request, read when it is first needed.
+pub(crate) struct RequestBody {
+    bytes_max: usize,
+    values_max: usize,
+    is_deferred: bool,
+    unread: Mutex<Option<(Unread, Reservation)>>,
+    text: OnceLock<Bytes>,
+}
+
+impl RequestBody {
+    /// Refuses a body that is declared too large for `path`, which is in the form that routes know.
+    pub(super) fn new(
+        path: &str,
+        body: Unread,
+        reservation: Reservation,
+    ) -> Result<Self, ApiError> {
+        let is_provision = path.ends_with("/states/provision");
+        let (bytes_max, values_max) = match path {
+            "/continue_inspection" => (LARGE_BODY_BYTES_MAX, INSPECTION_VALUES_MAX),
+            _ if is_provision => (LARGE_BODY_BYTES_MAX, VALUES_MAX),
+            _ => (BODY_BYTES_MAX, VALUES_MAX),
         };
-        let too_large = || {
-            ApiError::guard(
-                StatusCode::PAYLOAD_TOO_LARGE,
-                format!("The request body is larger than {limit} bytes."),
-            )
-        };
-        let size = body.size_hint();
-        let fits = |bytes: u64, limit: usize| usize::try_from(bytes).is_ok_and(|n| n <= limit);
-        if !fits(size.lower(), limit) {
-            return Err(too_large());
+        let declared = body.0.size_hint();
+        if declared.lower() > bytes_max as u64 {
+            return Err(too_large(bytes_max));
         }
-        let small = size
+        let may_be_large = declared
             .upper()
-            .is_some_and(|upper| fits(upper, BODY_BYTES_MAX));
-        let _permit = if large_allowed && !small {
-            let busy =
-                || ApiError::unavailable("Too many concurrent large requests; please retry.", 1);
-            Some(self.large.try_acquire().map_err(|_| busy())?)
-        } else {
-            None
-        };
-        match timeout(
-            BODY_READ_TIMEOUT,
-            Box::pin(Limited::new(body, limit)).collect(),
-        )
-        .await
-        {
-            Ok(Ok(collected)) => decoded(collected.to_bytes()),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-            Ok(Err(_)) => Err(ApiError::bad("The request body could not be read.")),
-            Err(_) => Err(ApiError::guard(
-                StatusCode::REQUEST_TIMEOUT,
-                "The request body did not arrive in time.",
-            )),
-        }
+            .is_none_or(|bytes| bytes > BODY_BYTES_MAX as u64);
+        Ok(Self {
+            bytes_max,
+            values_max,
+            is_deferred: is_provision && may_be_large,
+            unread: Mutex::new((!body.0.is_end_stream()).then_some((body, reservation))),
+            text: OnceLock::new(),
+        })
     }
+
+    /// Whether the handler reads it, once it has authorized the request. Others are read before.
+    pub(crate) const fn is_deferred(&self) -> bool {
+        self.is_deferred
+    }
+
+    /// What has been read, as UTF-8 if it says how it is encoded. The memory stays reserved until
+    /// the last clone is dropped.
+    pub(crate) fn text(&self) -> Bytes {
+        self.text.get().cloned().unwrap_or_default()
+    }
+
+    /// Reads it, if that has not been done.
+    pub(crate) async fn read(&self) -> Result<(), ApiError> {
+        let unread = self
+            .unread
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        let Some((mut body, reservation)) = unread else {
+            return Ok(());
+        };
+        let late = |_| {
+            let text = "The request body did not arrive in time.";
+            ApiError::guard(StatusCode::REQUEST_TIMEOUT, text)
+        };
+        let read = timeout(BODY_READ_TIMEOUT, self.collect(&mut body.0, reservation));
+        let text = read.await.map_err(late)??;
+        self.text.get_or_init(|| text);
+        Ok(())
+    }
+
+    /// Memory is reserved as the body arrives, so an upload that stalls takes none from others.
+    async fn collect(
+        &self,
+        body: &mut Body,
+        mut reservation: Reservation,
+    ) -> Result<Bytes, ApiError> {
+        let declared = body
+            .size_hint()
+            .upper()
+            .and_then(|bytes| bytes.try_into().ok());
+        let expected = declared.unwrap_or(self.bytes_max);
+        let mut reserve = |bytes: usize, size: &Size| {
+            if size.values > self.values_max {
+                return Err(too_complex(size, self.values_max));
+            }
+            reservation.grow_to(bytes + size.values.min(VALUES_MAX) * VALUE_BYTES)
+        };
+        let (mut bytes, mut size) = (Vec::new(), Size::default());
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|_| ApiError::bad("The request body could not be read."))?;
+            let data = frame.into_data().unwrap_or_default();
+            let length = bytes.len() + data.len();
+            if length > self.bytes_max {
+                return Err(too_large(self.bytes_max));
+            }
+            size.add(&data);
+            let capacity = length.next_power_of_two().min(expected).max(length);
+            reserve(capacity, &size)?;
+            bytes.reserve_exact(capacity - bytes.len());
+            bytes.extend_from_slice(&data);
+        }
+        let is_utf16 = matches!(bytes.first(), Some(0xfe | 0xff));
+        let text = decoded(bytes.into())?;
+        if is_utf16 {
+            reserve(text.len(), &Size::of(&text))?;
+        }
+        Ok(Bytes::from_owner(Reserved {
+            text,
+            _reservation: reservation,
+        }))
+    }
+}
+
+struct Reserved {
+    text: Bytes,
+    _reservation: Reservation,
+}
+
+impl AsRef<[u8]> for Reserved {
+    fn as_ref(&self) -> &[u8] {
+        &self.text
+    }
+}
+
+fn too_large(bytes_max: usize) -> ApiError {
+    let text = format!("The request body is larger than {bytes_max} bytes.");
+    ApiError::guard(StatusCode::PAYLOAD_TOO_LARGE, text)
 }
 
 /// The text after a byte-order mark, with which Windows begins its files: UTF-8 in the editor, UTF-16 in PowerShell.
@@ -107,6 +197,21 @@ fn decoded(body: Bytes) -> Result<Bytes, ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::budget::{Account, Budget};
+
+    #[tokio::test]
+    async fn memory_stays_reserved_as_long_as_the_text_is_held() {
+        let budget = Budget::default();
+        let read = async || {
+            let list = Unread(Body::from(format!("[{}0]", "0,".repeat(VALUES_MAX - 1))));
+            let body = RequestBody::new("/nodes", list, budget.reservation(Account::Anonymous))?;
+            body.read().await.map(|()| body.text())
+        };
+        let held = (read().await.expect("room"), read().await.expect("room"));
+        assert_eq!(read().await.expect_err("no room").status, 503);
+        drop(held);
+        assert!(read().await.is_ok());
+    }
 
     #[test]
     fn a_mark_says_how_text_is_encoded() {

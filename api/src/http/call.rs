@@ -1,5 +1,6 @@
 //! `Call`: everything a handler knows about its request. Making one is where the route's policy and gate are checked.
 
+use super::body::RequestBody;
 use super::error::ApiError;
 use super::identity::{Identity, forwarded_user};
 use super::policy::{Access, Policy};
@@ -22,7 +23,7 @@ pub(crate) struct Arrival {
     pub(crate) request_id: HeaderValue,
     pub(crate) identity: Identity,
     pub(crate) base: Arc<str>,
-    pub(crate) body: Bytes,
+    pub(crate) body: Arc<RequestBody>,
     pub(crate) table: Arc<Table>,
     pub(crate) policy: Policy,
     pub(crate) options: Arc<ApiOptions>,
@@ -40,8 +41,9 @@ pub(crate) struct Call {
     pub(crate) query: Query,
     /// The path below `/v1`, without a trailing slash.
     pub(crate) path: String,
-    /// The body.
+    /// The body; see [`Call::is_body_deferred`].
     pub(crate) body: Bytes,
+    source: Arc<RequestBody>,
     /// The user, where callers are told apart.
     pub(crate) user: Option<Box<str>>,
     /// What the caller may do.
@@ -85,6 +87,18 @@ impl Call {
         ])
     }
 
+    /// Whether the body may be large, and is empty until [`Call::read_body`].
+    pub(crate) fn is_body_deferred(&self) -> bool {
+        self.source.is_deferred()
+    }
+
+    /// Reads a deferred body.
+    pub(crate) async fn read_body(&mut self) -> Result<(), ApiError> {
+        self.source.read().await?;
+        self.body = self.source.text();
+        Ok(())
+    }
+
     /// The JSON body.
     pub(crate) fn json(&self) -> Result<Value, ApiError> {
         parse_json(&self.body)
@@ -124,7 +138,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
             base: arrival.base,
             query: Query::parse(parts.uri.query()),
             path: parts.uri.path().to_owned(),
-            body: arrival.body,
+            body: arrival.body.text(),
+            source: arrival.body,
             user,
             access: access.of_compute(is_compute),
             request_id: arrival.request_id,

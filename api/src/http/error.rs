@@ -16,6 +16,10 @@ use std::borrow::Cow;
 /// (`docs/adr`), so the first retry mostly succeeds.
 pub(crate) const RETRY_AFTER_S: u32 = 1;
 
+/// Longest text of an error. Some quote the request, and a response stays in memory until its
+/// client has read it. The longest regular one is a `last_error` of 4,096 characters.
+const TEXT_BYTES_MAX: usize = 32 << 10;
+
 /// The shape of an error body.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Shape {
@@ -42,9 +46,14 @@ pub(crate) struct ApiError {
 impl ApiError {
     /// An error of the application.
     pub(crate) fn new(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
+        let mut text = text.into();
+        if text.len() > TEXT_BYTES_MAX {
+            let end = (0..=TEXT_BYTES_MAX).rfind(|end| text.is_char_boundary(*end));
+            text = format!("{}…", &text[..end.unwrap_or(0)]).into();
+        }
         Self {
             status,
-            text: text.into(),
+            text,
             shape: Shape::Application,
             retry_after_s: None,
             challenge: None,

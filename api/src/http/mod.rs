@@ -1,6 +1,7 @@
 //! One request in, one reply out: identity, version, body, routing, errors. Nothing here knows a resource.
 
 pub(crate) mod body;
+mod budget;
 pub(crate) mod call;
 pub(crate) mod csrf;
 pub(crate) mod error;

@@ -1,7 +1,9 @@
 //! Query strings, and the scalar arguments that Ironic takes from the query or the body alike.
 
 use super::error::ApiError;
+use axum::http::StatusCode;
 use baton_model::driver::python;
+use baton_model::json::{Size, VALUES_MAX};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 
@@ -160,35 +162,24 @@ fn refuse_unexpected<'a>(keys: impl Iterator<Item = &'a str>) -> Result<(), ApiE
     )))
 }
 
-/// Parses a body, after the depth guard.
+/// Parses a body, unless it is too deep or has too many values.
 pub(crate) fn parse_json(body: &[u8]) -> Result<Value, ApiError> {
-    guard_depth(body)?;
+    let size = Size::of(body);
+    if size.deepest > JSON_DEPTH_MAX || size.values > VALUES_MAX {
+        return Err(too_complex(&size, VALUES_MAX));
+    }
     serde_json::from_slice(body)
         .map_err(|error| ApiError::bad(format!("The request body is not valid JSON: {error}")))
 }
 
-fn guard_depth(body: &[u8]) -> Result<(), ApiError> {
-    let (mut depth, mut deepest, mut in_string, mut escaped) = (0_u32, 0_u32, false, false);
-    for byte in body {
-        match (in_string, byte) {
-            (true, _) if escaped => escaped = false,
-            (true, b'\\') => escaped = true,
-            (_, b'"') => in_string = !in_string,
-            (false, b'{' | b'[') => {
-                depth = depth.saturating_add(1);
-                deepest = deepest.max(depth);
-            }
-            (false, b'}' | b']') => depth = depth.saturating_sub(1),
-            _ => {}
-        }
+/// The error for a body that is too deep, or has more than `values_max` values.
+pub(super) fn too_complex(size: &Size, values_max: usize) -> ApiError {
+    if size.deepest > JSON_DEPTH_MAX {
+        let text = format!("The request body nests JSON deeper than {JSON_DEPTH_MAX} levels.");
+        return ApiError::guard(StatusCode::BAD_REQUEST, text);
     }
-    if deepest > JSON_DEPTH_MAX {
-        return Err(ApiError::guard(
-            axum::http::StatusCode::BAD_REQUEST,
-            format!("The request body nests JSON deeper than {JSON_DEPTH_MAX} levels."),
-        ));
-    }
-    Ok(())
+    let text = format!("The request body has more than {values_max} JSON values.");
+    ApiError::guard(StatusCode::PAYLOAD_TOO_LARGE, text)
 }
 
 /// A boolean as clients spell it in queries.

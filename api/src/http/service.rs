@@ -1,13 +1,14 @@
 //! `PublicApi`: one request in, one reply out. Everything that happens before and after routing is here: identity,
 //! version, path forms, reply headers, log and metrics.
 
-use super::body::Bodies;
+use super::body::{RequestBody, Unread};
+use super::budget::{Account, Budget};
 use super::call::Arrival;
 use super::csrf::{name_of, refuse_foreign_page};
 use super::error::ApiError;
-use super::identity::{AuthStrategy, Identity};
+use super::identity::{AuthStrategy, Identity, is_public};
 use super::metrics::Metrics;
-use super::policy::Policy;
+use super::policy::{Access, Action, Belonging, Policy};
 use super::reply::is_known;
 use super::request_id;
 use super::route::Table;
@@ -32,6 +33,9 @@ use tower::ServiceExt;
 #[derive(Clone, Copy)]
 pub(crate) struct NotRouted;
 
+/// The path for load balancers.
+pub(crate) const HEALTHCHECK: &str = "/healthcheck";
+
 /// The Bare Metal v1 API of one conductor. Cheap to clone.
 #[derive(Clone)]
 pub struct PublicApi(Arc<Inner>);
@@ -44,7 +48,7 @@ struct Inner {
     auth: AuthStrategy,
     policy: Policy,
     metrics: Metrics,
-    bodies: Bodies,
+    budget: Budget,
 }
 
 impl PublicApi {
@@ -64,7 +68,7 @@ impl PublicApi {
             options,
             entropy,
             metrics: Metrics::default(),
-            bodies: Bodies::default(),
+            budget: Budget::default(),
         }))
     }
 
@@ -78,15 +82,31 @@ impl PublicApi {
         self.0.metrics.register(registry);
     }
 
+    /// The caller of a request, if the policy allows them `action` for all nodes.
+    pub(crate) async fn authorize(
+        &self,
+        request: &Parts,
+        action: Action,
+    ) -> Result<Identity, ApiError> {
+        let identity = self.0.auth.identify(request).await?;
+        Access::new(&self.0.policy, &identity, action)?.check_also(action, Belonging::unknown)?;
+        Ok(identity)
+    }
+
     /// Answers one request. Never fails: what goes wrong is in the reply.
     pub async fn handle<B>(&self, request: Request<B>) -> Response
     where
-        B: hyper::body::Body<Data = Bytes> + Send,
+        B: hyper::body::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
         let started = Instant::now();
         let id = request_id::draw(&*self.0.entropy);
         let (parts, body) = request.into_parts();
+        let body = Unread(Body::new(body));
+        // Like Ironic's, it has neither a login nor a version.
+        if parts.uri.path() == HEALTHCHECK {
+            return self.0.route(parts).await;
+        }
         let method = parts.method.clone();
         let path = parts.uri.path().to_owned();
         let negotiated = Version::negotiate(&parts.headers);
@@ -153,18 +173,14 @@ fn stumbles_over_retry_after(headers: &HeaderMap) -> bool {
 }
 
 impl Inner {
-    async fn answer<B>(
+    async fn answer(
         &self,
         mut parts: Parts,
-        body: B,
+        body: Unread,
         version: Version,
         id: &HeaderValue,
         asked: &mut Option<AuditedCall>,
-    ) -> Result<Response, ApiError>
-    where
-        B: hyper::body::Body<Data = Bytes> + Send,
-        B::Error: Into<Box<dyn Error + Send + Sync>>,
-    {
+    ) -> Result<Response, ApiError> {
         // The admin endpoint has let somebody in already.
         let identity = match parts.extensions.remove::<Identity>() {
             Some(identity) => identity,
@@ -182,6 +198,11 @@ impl Inner {
             return Err(ApiError::no_media_type());
         }
         let base = self.base(&parts);
+        let account = if is_public(parts.uri.path()) {
+            Account::Anonymous
+        } else {
+            Account::Project(identity.project())
+        };
         if let Some(uri) = normalise(&parts.uri, version) {
             parts.uri = uri;
         }
@@ -191,21 +212,30 @@ impl Inner {
         }
         let public = base.split('/').nth(2).unwrap_or_default();
         refuse_foreign_page(&parts, &[name_of(&parts), public])?;
-        let body = self.bodies.read(&parts, body).await?;
-        asked.body.clone_from(&body);
+        let reservation = self.budget.reservation(account);
+        let body = Arc::new(RequestBody::new(parts.uri.path(), body, reservation)?);
+        if !body.is_deferred() {
+            body.read().await?;
+        }
         parts.extensions.insert(Arrival {
             version,
             request_id: id.clone(),
             identity,
             base,
-            body,
+            body: Arc::clone(&body),
             table: Arc::clone(&self.table),
             policy: self.policy.clone(),
             options: self.options.get(),
         });
+        let response = self.route(parts).await;
+        asked.body = body.text();
+        Ok(response)
+    }
+
+    async fn route(&self, parts: Parts) -> Response {
         let request = Request::from_parts(parts, Body::empty());
         match self.router.clone().oneshot(request).await {
-            Ok(response) => Ok(response),
+            Ok(response) => response,
             Err(never) => match never {},
         }
     }

@@ -90,9 +90,7 @@ pub(crate) async fn list<T: Item>(
         let all = matching(cluster, call, &sieve, None, usize::MAX);
         sorted(call, all, sort, &page, marker.as_ref())
     };
-    let last = items.last().map(Item::ident);
-    let next = last.and_then(|last| page.next(call, items.len(), &last));
-    let list = what.list(call, resource.key, &items, next.as_deref());
+    let list = what.list(call, resource.key, &items, Some(&page));
     Ok(Reply::json(list))
 }
 

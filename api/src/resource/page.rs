@@ -7,6 +7,10 @@ use crate::http::query::encode_into;
 /// Query parameters of every list.
 pub(crate) const PARAMETERS: [&str; 4] = ["limit", "marker", "sort_key", "sort_dir"];
 
+/// A page ends with the item that makes it larger than this. A thousand usual nodes in full have
+/// a third of it, but users can put up to 1 MiB into each.
+const BYTES_MAX: usize = 16 << 20;
+
 /// The wanted page.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Page {
@@ -50,19 +54,23 @@ impl Page {
         })
     }
 
-    /// The link to the page after the one that ends with `last`. Present when the page is full, as Ironic does it.
-    pub(crate) fn next(&self, call: &Call, returned: usize, last: &str) -> Option<String> {
-        (returned == self.limit).then(|| {
-            let mut link = format!("{}/v1{}?limit={}", call.base, call.path, self.limit);
-            for (key, value) in call.query.without(&["limit", "marker"]) {
-                link.push('&');
-                encode_into(key, &mut link);
-                link.push('=');
-                encode_into(value, &mut link);
-            }
-            link.push_str("&marker=");
-            encode_into(last, &mut link);
-            link
-        })
+    /// Whether it ends after so many items and bytes. As in Ironic, even the last full page has a
+    /// link to the next one.
+    pub(crate) const fn is_full(&self, items: usize, bytes: usize) -> bool {
+        items == self.limit || bytes > BYTES_MAX
+    }
+
+    /// The link to the page after the one that ends with `last`.
+    pub(crate) fn next(&self, call: &Call, last: &str) -> String {
+        let mut link = format!("{}/v1{}?limit={}", call.base, call.path, self.limit);
+        for (key, value) in call.query.without(&["limit", "marker"]) {
+            link.push('&');
+            encode_into(key, &mut link);
+            link.push('=');
+            encode_into(value, &mut link);
+        }
+        link.push_str("&marker=");
+        encode_into(last, &mut link);
+        link
     }
 }

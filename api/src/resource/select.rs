@@ -2,6 +2,7 @@
 
 use super::field::{Field, Look, Show};
 use super::item::Item;
+use super::page::Page;
 use super::table::{Detail, Resource};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -119,8 +120,9 @@ impl<T: Item> Selection<T> {
         out.into_bytes()
     }
 
-    /// A list with the link to its next page.
-    pub(crate) fn list(&self, call: &Call, key: &str, items: &[T], next: Option<&str>) -> Vec<u8> {
+    /// A list. A page that is full, by its number of items or its size, links to the next one.
+    pub(crate) fn list(&self, call: &Call, key: &str, items: &[T], page: Option<&Page>) -> Vec<u8> {
+        let mut next = None;
         let mut out = Out::with_capacity(items.len() * ITEM_BYTES + 64);
         out.raw("{\"").raw(key).raw("\":[");
         for (at, item) in items.iter().enumerate() {
@@ -128,10 +130,14 @@ impl<T: Item> Selection<T> {
                 out.raw(",");
             }
             self.write(&mut out, call, item);
+            if let Some(page) = page.filter(|page| page.is_full(at + 1, out.len())) {
+                next = Some(page.next(call, &item.ident()));
+                break;
+            }
         }
         out.raw("]");
         if let Some(next) = next {
-            out.raw(",\"next\":").str(next);
+            out.raw(",\"next\":").str(&next);
         }
         out.raw("}");
         out.into_bytes()

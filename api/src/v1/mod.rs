@@ -7,6 +7,7 @@ mod conductors;
 mod deploy_templates;
 mod drivers;
 mod events;
+mod healthcheck;
 mod inspection_rules;
 mod nodes;
 mod object;
@@ -23,8 +24,9 @@ mod tenant_fields;
 mod volume;
 
 use crate::cluster::{Cluster, Deps};
-use crate::http::service::PublicApi;
+use crate::http::service::{HEALTHCHECK, PublicApi};
 use crate::options::{ApiOptions, LiveOptions};
+use axum::routing::get;
 use std::sync::Arc;
 
 impl PublicApi {
@@ -36,6 +38,7 @@ impl PublicApi {
         let policy = deps.policy.clone();
         let cluster = Arc::new(Cluster::new(deps, options.clone()));
         let (router, table) = routes::routes().build();
+        let router = router.route(HEALTHCHECK, get(healthcheck::check));
         Self::serving(
             (router.with_state(cluster), table),
             options,

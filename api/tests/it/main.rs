@@ -13,6 +13,7 @@ mod contract;
 mod docs;
 #[path = "../../../tests/contract/generated.rs"]
 mod generated;
+mod limits;
 mod lists;
 mod locks;
 mod metrics;

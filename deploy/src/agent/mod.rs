@@ -15,6 +15,7 @@ pub use report::{CommandFailure, CommandReport, CommandState};
 use crate::net::{self, Duplex, Endpoint, HttpAnswer, Unread, printable};
 use baton_model::causes::with_causes;
 use baton_model::ids::NodeId;
+use baton_model::json::parse_bounded;
 use baton_model::secret::Secret;
 use bytes::Bytes;
 use http_body_util::Full;
@@ -295,9 +296,9 @@ async fn read(answer: HttpAnswer, call: &AgentRequest<'_>) -> Result<Value, Miss
     // A virtual medium's token stands in the kernel command line, which the agent may quote.
     let token: &str = call.agent.token.expose();
     let value: Result<Value, _> = if !token.is_empty() && text.contains(token) {
-        serde_json::from_str(&text.replace(token, "***"))
+        parse_bounded(text.replace(token, "***").as_bytes())
     } else {
-        serde_json::from_str(text)
+        parse_bounded(&body)
     };
     if status == StatusCode::OK {
         return value.map_err(|error| garbled(format!("it is no JSON: {error}")));

@@ -42,7 +42,12 @@ const KNOWN: [&str; 8] = [
 ];
 
 /// Asks for a provision verb.
-pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
+pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiError> {
+    if call.is_body_deferred() {
+        // Only a caller who may provision this node gets the memory for a config drive.
+        cluster.node(&call).await?;
+        call.read_body().await?;
+    }
     let mut arguments = call.arguments(&KNOWN)?;
     let Some(Value::String(word)) = arguments.take("target") else {
         return Err(ApiError::bad("Missing mandatory parameter: target"));

@@ -1,0 +1,34 @@
+//! `/healthcheck`, for load balancers. Statuses and formats are those of oslo.middleware, which
+//! Ironic uses, without its HTML page.
+
+use crate::cluster::Handle;
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use serde_json::json;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Longer than an election, during which all conductors would fail the check together, and shorter
+/// than the two seconds that the load balancer of the manual waits.
+const TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// Succeeds if this conductor can serve a read, which needs a majority of the cluster.
+pub(super) async fn check(cluster: Handle, method: Method, headers: HeaderMap) -> Response {
+    let (status, reason) = match timeout(TIMEOUT, cluster.fresh()).await {
+        Ok(Ok(())) if method == Method::HEAD => return StatusCode::NO_CONTENT.into_response(),
+        Ok(Ok(())) => (StatusCode::OK, "OK"),
+        Ok(Err(_)) | Err(_) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "This conductor does not reach a majority of the cluster.",
+        ),
+    };
+    let accept = headers.get(header::ACCEPT);
+    let accept = accept
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    if accept.contains("application/json") && !accept.contains("text/plain") {
+        let body = json!({"detailed": false, "reasons": [reason]}).to_string();
+        return (status, [(header::CONTENT_TYPE, "application/json")], body).into_response();
+    }
+    (status, reason).into_response()
+}

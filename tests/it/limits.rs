@@ -1,0 +1,142 @@
+//! What no request does to a real conductor: exhaust its memory, or reach an operator's terminal.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use crate::rack::{Place, Rack};
+use crate::support::{BATON, eventually, exchange, get};
+use serde_json::json;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::{Child, Command};
+use std::sync::Barrier;
+
+const CLIENTS: usize = 32;
+
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        drop(self.0.kill());
+        drop(self.0.wait());
+    }
+}
+
+/// The status of a request, which is sent in full before the response is read, as Python does it.
+fn status(port: u16, request: &str, body: &str) -> u16 {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let length = body.len();
+    let head = format!(
+        "{request} HTTP/1.1\r\nhost: 127.0.0.1\r\nx-openstack-ironic-api-version: 1.112\r\n\
+         content-type: application/json\r\ncontent-length: {length}\r\n\r\n"
+    );
+    stream.write_all(head.as_bytes()).unwrap();
+    stream.write_all(body.as_bytes()).unwrap();
+    let mut line = [0; "HTTP/1.1 200".len()];
+    stream.read_exact(&mut line).unwrap();
+    str::from_utf8(&line[9..]).unwrap().parse().unwrap()
+}
+
+/// Enrolls the node `one`, and makes it available.
+fn provide(port: u16) {
+    let url = format!("http://127.0.0.1:{port}/none");
+    let node = json!({
+        "driver": "fake-hardware", "name": "one",
+        "driver_info": {"deploy_kernel": url, "deploy_ramdisk": url},
+        "instance_info": {"image_source": url, "image_checksum": "0".repeat(64)},
+    });
+    let node = node.to_string();
+    eventually("a node", || exchange(port, "POST", "/v1/nodes", &node));
+    for (verb, state) in [("manage", "manageable"), ("provide", "available")] {
+        let (path, body) = ("/v1/nodes/one/states/provision", json!({"target": verb}));
+        eventually(verb, || exchange(port, "PUT", path, &body.to_string()));
+        eventually(state, || {
+            get(port, "/v1/nodes/one").filter(|node| node["provision_state"] == state)
+        });
+    }
+}
+
+#[test]
+fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let place = Place::loopback();
+    let port = place.port;
+    let rack = Rack::found(dir.path(), &[place], None);
+    let mut limited = Command::new("sh");
+    limited.args([
+        "-c",
+        r#"ulimit -v 3145728; exec "$0" run --config "$1""#,
+        BATON,
+    ]);
+    // glibc reserves 64 MiB of addresses for each arena, and makes eight arenas for each core.
+    limited
+        .arg(rack.conductors[0].config())
+        .env("MALLOC_ARENA_MAX", "16");
+    let mut conductor = Running(limited.spawn().unwrap());
+    provide(port);
+
+    let drive = |drive: &str| format!(r#"{{"target":"active","configdrive":{drive}}}"#);
+    // Objects with one key take the most memory for their text.
+    let nested = format!("{}0{},", r#"{"":"#.repeat(19), "}".repeat(19));
+    let values = |count: usize| format!("[{}0]", nested.repeat(count / 20));
+    let many = drive(&format!(r#"{{"user_data":{}}}"#, values(8_000_000)));
+    let text = format!(r#""{}""#, "a".repeat(63 << 20));
+    let mut zeros = Command::new("sh");
+    let zeros = zeros.args(["-c", "head -c 65M /dev/zero | gzip | base64 -w0"]);
+    let zeros = String::from_utf8(zeros.output().unwrap().stdout).unwrap();
+    let patch = format!(
+        r#"[{{"op":"add","path":"/extra/a","value":{}}},{{"op":"remove","path":"/extra/b"}}]"#,
+        values(99_000)
+    );
+    let (provision, inspection) = (
+        "PUT /v1/nodes/one/states/provision",
+        "POST /v1/continue_inspection",
+    );
+    for (request, body, refusal) in [
+        ("PUT /v1/nodes/none/states/provision", &many, 404),
+        (provision, &many, 413),
+        (
+            provision,
+            &drive(&format!(r#"{{"user_data":{text}}}"#)),
+            400,
+        ),
+        (provision, &drive(&format!(r#""{zeros}""#)), 400),
+        ("PATCH /v1/nodes/one", &patch, 400),
+        (inspection, &format!(r#"{{"logs":{text}}}"#), 404),
+    ] {
+        let start = Barrier::new(CLIENTS);
+        let statuses = std::thread::scope(|scope| {
+            let client = || {
+                start.wait();
+                status(port, request, body)
+            };
+            let clients = [(); CLIENTS].map(|()| scope.spawn(client));
+            clients.map(|client| client.join().unwrap())
+        });
+        let is_refused = |status: &u16| [refusal, 503].contains(status);
+        assert!(
+            statuses.iter().all(is_refused) && statuses.contains(&refusal),
+            "{request}: {statuses:?}"
+        );
+        eventually("a response", || get(port, "/v1/nodes/one"));
+    }
+    assert!(conductor.0.try_wait().unwrap().is_none());
+    let usual = drive(&json!({"user_data": "x".repeat(500_000)}).to_string());
+    assert_eq!(status(port, provision, &usual), 202);
+}
+
+#[test]
+fn control_sequences_of_users_do_not_reach_the_terminal() {
+    let dir = tempfile::tempdir().unwrap();
+    let place = Place::loopback();
+    let mut rack = Rack::found(dir.path(), &[place], None);
+    rack.start_all();
+    // The error quotes the name.
+    let mut command = Command::new(BATON);
+    command.args(["node", "a%1b%5d0;title%07%c2%9b2J", "--config"]);
+    let printed = command.arg(rack.conductors[0].config()).output().unwrap();
+    let error = String::from_utf8(printed.stderr).unwrap();
+    assert!(
+        error.contains(r"a\u001b]0;title\u0007\u009b2J"),
+        "{error:?}"
+    );
+}
