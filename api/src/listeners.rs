@@ -112,7 +112,7 @@ pub enum ListenError {
 
 /// Answers a request to the admin endpoint, which has the Bare Metal API too. `is_open`: everybody may use that anyway.
 ///
-/// Without a configured token, every process of this computer is let in: so is its browser, but not for the pages of others.
+/// Without a configured token, callers log in as at the API. Browsers are refused for the pages of others.
 pub async fn answer_operator<B>(
     operators: &AdminApi,
     api: &PublicApi,
@@ -123,7 +123,13 @@ where
     B: hyper::body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
+    if let Some(action) = operators.action(&parts).filter(|_| !is_open) {
+        match api.authorize(&parts, action).await {
+            Ok(identity) => parts.extensions.insert(identity),
+            Err(refused) => return refused.into_response(),
+        };
+    }
     if let Err(refused) = refuse_foreign_page(&parts, &[name_of(&parts)]) {
         return refused.into_response();
     }

@@ -1,10 +1,14 @@
 //! Who may use the admin endpoint: whoever shows the token, as a bearer or as the password of HTTP Basic, which browsers
 //! and Prometheus know how to ask for and to send.
 //!
-//! Without a configured token the endpoint listens on loopback only and every local process may use it, except for a backup:
-//! it holds the passwords of all BMCs, so it needs a token always. Web pages are kept out by the `Host` that browsers send.
+//! Without a configured token the endpoint listens on loopback only, and is as open as the API: to
+//! every local process with `noauth`, otherwise to the API's operators ([`Gate::action`]). A backup
+//! holds the passwords of all BMCs, so it needs a token always. Web pages are kept out by the `Host`
+//! that browsers send.
 
+use super::bulk;
 use super::error::AdminError;
+use crate::http::policy::Action;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -20,13 +24,21 @@ use subtle::ConstantTimeEq as _;
 pub enum AdminToken {
     /// `[admin] token`, with every request.
     Configured(Secret<String>),
-    /// A token that this conductor drew because none is configured; only a backup needs it.
+    /// A token that this conductor drew because none is configured, for `baton` on its host.
     Drawn(Secret<String>),
 }
 
 /// What is said of requests that need a token even if none is configured.
 pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the host of this conductor, with its configuration \
                                       and as the same user, or set `[admin] token`.";
+
+/// What needs no login besides the dashboard's files: the paths for monitoring.
+const PUBLIC_PATHS: [&str; 4] = [
+    "/",
+    "/metrics",
+    "/admin/v1/cluster",
+    "/admin/v1/openapi.json",
+];
 
 /// Compares what callers show with the token.
 pub(super) struct Gate(AdminToken);
@@ -54,6 +66,23 @@ impl Gate {
                  because web pages could use them.",
             )
             .into_response()),
+        }
+    }
+
+    /// Where the API has logins: the action that the caller of this request must be allowed for all
+    /// nodes. `None` if [`Gate::check`] or the API decides, or the path shows nothing of any node.
+    pub(super) fn action(&self, request: &Parts) -> Option<Action> {
+        let path = request.uri.path();
+        let is_read = request.method.is_safe();
+        let is_public = is_read && (PUBLIC_PATHS.contains(&path) || path.starts_with("/page/"));
+        let has_token =
+            matches!(self.0, AdminToken::Configured(_)) || self.is_shown(&request.headers);
+        if is_public || has_token || !is_local(request) || path.starts_with("/v1") {
+            None
+        } else if is_read || bulk::is_authorized_by_api(path) {
+            Some("baremetal:node:get:driver_info")
+        } else {
+            Some("baremetal:node:delete")
         }
     }
 

@@ -45,11 +45,12 @@ use crate::audit::AuditedCall;
 use crate::cluster::changes::Changes;
 use crate::http::ident::parse_uuid;
 use crate::http::identity::Identity;
-use crate::http::policy::Policy;
+use crate::http::policy::{Action, Policy};
 use crate::http::request_id;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -229,6 +230,11 @@ impl AdminApi {
         Ok(Request::from_parts(parts, body))
     }
 
+    /// What the API's policy must allow a caller who does not show the token.
+    pub(crate) fn action(&self, request: &Parts) -> Option<Action> {
+        self.gate.action(request)
+    }
+
     /// Answers one request. Never fails: what goes wrong is in the reply.
     pub async fn handle<B>(&self, request: Request<B>) -> Response
     where
@@ -250,7 +256,11 @@ impl AdminApi {
             }
         };
         let asked = AuditedCall {
-            who: Identity::Admin(None),
+            who: parts
+                .extensions
+                .get()
+                .cloned()
+                .unwrap_or(Identity::Admin(None)),
             body: body.clone(),
         };
         let request = Request::from_parts(parts, Body::from(body));

@@ -788,6 +788,43 @@ async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
 }
 
 #[tokio::test]
+async fn with_keystone_the_admin_api_is_for_operators() {
+    let world = crate::policies::ruled_with("{}", |_| {}).await;
+    let operators = admin(&world);
+    let keystone = |roles| ("x-auth-token", roles);
+    for (credentials, read, change, backup) in [
+        (("accept", "*/*"), 401_u16, 401, 401),
+        (keystone("admin,manager,member,reader@p1"), 403, 403, 403),
+        (keystone("member,reader"), 200, 403, 401),
+        (keystone("admin,member,reader"), 200, 404, 401),
+        (("authorization", "Bearer d4awn"), 200, 404, 200),
+    ] {
+        for (method, path, expected) in [
+            ("GET", "/", 200),
+            ("GET", "/page/app.js", 200),
+            ("GET", "/metrics", 200),
+            ("GET", "/admin/v1/cluster", 200),
+            ("GET", "/admin/v1/fleet", read),
+            ("DELETE", "/admin/v1/nodes/none/pin", change),
+            ("GET", "/admin/v1/cluster/backup", backup),
+            // 400 for the missing body, once the caller is let in.
+            ("POST", "/admin/v1/bulk/off", read.max(400)),
+            (
+                "POST",
+                "/admin/v1/bulk/sync",
+                if change == 404 { 400 } else { change },
+            ),
+        ] {
+            let request = Request::builder().method(method).uri(path);
+            let request = request.header(credentials.0, credentials.1);
+            let request = request.body(Full::new(Bytes::new())).expect("valid");
+            let answer = answer_operator(&operators, &world.api, false, request).await;
+            assert_eq!(answer.status(), expected, "{path} with {credentials:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_pattern_for_names_selects_no_node_by_its_uuid() {
     let world = World::new();
     world.enroll("db-1").await;

@@ -115,14 +115,30 @@ const send = async (path, method, body, signal) => {
 /** The JSON document of a response, or null. */
 export const ask = async (path, method = 'GET', body) => parse(await (await send(path, method, body, AbortSignal.timeout(15000))).text());
 
-/** Sends a POST whose response has a JSON document in each line, and passes them on as they arrive. */
-export const lines = async (path, body, onLine) => {
-  const reader = (await send(path, 'POST', body)).body.pipeThrough(new TextDecoderStream()).getReader();
+const readLines = async (reply, onLine) => {
+  const reader = reply.body.pipeThrough(new TextDecoderStream()).getReader();
   let pending = '';
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     const complete = (pending + part.value).split('\n');
     pending = complete.pop();
-    for (const line of complete.filter(Boolean)) onLine(JSON.parse(line));
+    for (const line of complete.filter(Boolean)) onLine(line);
+  }
+};
+
+/** Sends a POST whose response has a JSON document in each line, and passes them on as they arrive. */
+export const lines = async (path, body, onLine) => readLines(await send(path, 'POST', body), (line) => onLine(JSON.parse(line)));
+
+/** Passes on the server-sent events of one type, and reconnects until `signal` aborts. `EventSource` cannot send a token. */
+export const events = async (path, type, signal, onEvent) => {
+  while (!signal.aborted) {
+    let previous = '';
+    const onLine = (line) => {
+      if (previous === `event: ${type}`) onEvent(JSON.parse(line.slice('data: '.length)));
+      previous = line;
+    };
+    // The regular refresh shows the error.
+    try { await readLines(await send(path, 'GET', undefined, signal), onLine); } catch { /* retried */ }
+    await new Promise((resolve) => { setTimeout(resolve, 1000); });
   }
 };
 

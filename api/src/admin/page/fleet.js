@@ -1,7 +1,7 @@
 // All machines at once, a cell for each, and what can be done to those that are selected.
 
 import { ACTIONS, run } from './bulk.js';
-import { $, ask, count, el, heading, node, section, table } from './draw.js';
+import { $, ask, count, el, events, heading, node, section, table } from './draw.js';
 
 const GAP = 14;
 const HEAD = 18;
@@ -182,10 +182,9 @@ export const fleet = ({ root, query }) => {
   }
 
   // Changes as they happen; a picture of a hundred thousand cells is drawn at most ten times a second.
-  const changes = new EventSource('/admin/v1/watch');
+  const changes = new AbortController();
   let drawing = null;
-  changes.addEventListener('node', (event) => {
-    const changed = JSON.parse(event.data);
+  events('/admin/v1/watch', 'node', changes.signal, (changed) => {
     const at = places.get(changed.name ?? changed.uuid);
     if (at === undefined) return;
     const state = all.states.indexOf(changed.provision_state);
@@ -219,7 +218,7 @@ export const fleet = ({ root, query }) => {
   return {
     refresh,
     close() {
-      changes.close();
+      changes.abort();
       resized.disconnect();
       $('select').blur();
     },
