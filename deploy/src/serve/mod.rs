@@ -153,7 +153,8 @@ pub struct Files {
     attempts: Arc<dyn Attempts>,
     watch: Watch,
     media: Mutex<Media>,
-    preparations: Flights<NodeId, Result<Image, ImageError>>,
+    /// By the key of the boot: one may outlast its deployment, and must not serve the next.
+    preparations: Flights<Box<str>, Result<Image, ImageError>>,
     checksums: firmware::Checksums,
 }
 
@@ -294,8 +295,8 @@ impl Files {
                 }
             }
             ["images", name] if is_agent => {
-                let image = self.image(self.attempts.record(node).ok_or_else(gone)?);
-                let image = image.await?;
+                let record = self.attempts.record(node).ok_or_else(gone)?;
+                let image = self.image(&attempt, record).await?;
                 // A name or tag means another image by now; the step is begun again.
                 if image.key() != *name {
                     return Err(gone());
@@ -371,9 +372,9 @@ impl Files {
 
     /// The image that a node names. Behind a virtual address this may not be its conductor, and has to
     /// download it first. That goes on when the agent stops waiting, since it will ask again.
-    async fn image(&self, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
+    async fn image(&self, attempt: &Attempt, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
         let mut is_new = false;
-        let preparation = self.preparations.join(node.id, || {
+        let preparation = self.preparations.join(attempt.key.clone(), || {
             is_new = true;
             let images = self.images.clone();
             Box::pin(async move { images.prepare(&node).await })
