@@ -5,7 +5,7 @@ use baton_compute::{CinderClient, ComputeOptions, ServiceLogin};
 use baton_config::sections::CinderSection;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::AgentFailure;
+use baton_model::machine::{AgentFailure, Tenant};
 use baton_model::port::volume::{Attachments, Volumes as _};
 use baton_model::secret::Secret;
 use serde_json::{Value, json};
@@ -29,6 +29,10 @@ fn respond<B>(request: &hyper::Request<B>, url: &str, has_nova: bool) -> (u16, V
                 json!({"token": {"catalog": Vec::from_iter(kinds.map(service))}}),
             )
         }
+        "GET" if request.uri().path().contains("/volumes/") => {
+            let volume = json!({"status": "creating", "os-vol-tenant-attr:tenant_id": "blue"});
+            (200, json!({"volume": volume}))
+        }
         "GET" => {
             let attachment = json!({"id": "1", "instance": NODE.to_string(), "status": "attached"});
             (200, json!({"attachments": [attachment]}))
@@ -46,6 +50,10 @@ fn respond<B>(request: &hyper::Request<B>, url: &str, has_nova: bool) -> (u16, V
 }
 
 async fn detach(has_nova: bool) -> Result<(), AgentFailure> {
+    attach(has_nova, Vec::new()).await
+}
+
+async fn attach(has_nova: bool, volumes: Vec<(Box<str>, Tenant)>) -> Result<(), AgentFailure> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let section = CinderSection {
@@ -74,14 +82,14 @@ async fn detach(has_nova: bool) -> Result<(), AgentFailure> {
         }
     });
     let options = ComputeOptions::from_login(&section.login()).unwrap();
-    let none = Attachments {
+    let wanted = Attachments {
         node: NODE,
         instance: None,
         connector: Json::default(),
-        volumes: Vec::new(),
+        volumes,
     };
     CinderClient::new(ServiceLogin::new(options).unwrap())
-        .attach(none)
+        .attach(wanted)
         .await
 }
 
@@ -97,4 +105,13 @@ async fn the_volume_of_a_server_of_nova_stays_and_the_refusal_is_final() {
         error.is_final && error.text.contains("Compute API"),
         "{error:?}"
     );
+}
+
+#[tokio::test]
+async fn a_project_gets_no_volume_of_another_one() {
+    for (project, words) in [("red", "has no volume"), ("blue", "still creating")] {
+        let volume = ("2".into(), Tenant(vec![project.into()]));
+        let error = attach(false, vec![volume]).await.unwrap_err();
+        assert!(error.text.contains(words), "{error:?}");
+    }
 }

@@ -81,3 +81,44 @@ impl Inner {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::ids::{NodeId, WallMs};
+    use baton_model::json::Json;
+    use baton_model::node::provision::ProvisionState;
+    use baton_model::object::Object;
+    use baton_model::state::Stored;
+    use std::sync::Arc;
+    use uuid::Uuid;
+
+    #[test]
+    fn the_switch_port_of_a_running_machine_is_neither_connected_nor_reset_for_another() {
+        let id = |number: u64| Uuid::from_u128(number.into());
+        let records = [
+            (1, ProvisionState::Active),
+            (2, ProvisionState::DeployFailed),
+        ];
+        let records = records.map(|(number, state)| {
+            let mut node = NodeRecord::new(NodeId(id(number)), "ipmi".into(), WallMs(0));
+            (node.serial, node.provision_state) = (number, state);
+            node.interfaces.network = "ironic-networking".into();
+            let mut port = Object::new(Kind::Port, id(number), WallMs(0));
+            (port.serial, port.node) = (number, Some(node.id));
+            let link =
+                r#"{"local_link_connection": {"switch_id": "00:53:00:00:00:01", "port_id": "7"}}"#;
+            port.body = Json::parse(link).unwrap();
+            [Stored::Node(Arc::new(node)), Stored::Object(Arc::new(port))]
+        });
+        let state = ClusterState::restore(records.into_iter().flatten());
+        let [running, other] = [1, 2].map(|number| state.node(NodeId(id(number))).unwrap());
+        for wanted in [Network::Ramdisk, Network::Instance] {
+            assert_eq!(check_cables(&state, running, wanted), Ok(()));
+            assert!(check_cables(&state, other, wanted).unwrap_err().is_final);
+        }
+        assert_eq!(check_cables(&state, other, Network::Nothing), Ok(()));
+        assert!(Machine::of(&state, other).ports.is_empty());
+        assert_eq!(Machine::of(&state, running).ports.len(), 1);
+    }
+}
