@@ -298,12 +298,12 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
     for (host, group) in unreachable {
         let what = format!("BMC not reachable from conductor {host}, but from another one");
         let help = "Check the routes and the firewall of this conductor. Others manage these nodes, unless they are pinned. They return some minutes after the repair.";
-        problems.push(group.problem(what, None, help));
+        problems.push(group.problem(what, Some("route=broken".to_owned()), help));
     }
     if previous.count > 0 {
         let what = "managed with the previous password of the BMC".to_owned();
         let help = "The BMC refuses the password in driver_info. Change it on the BMC, or correct driver_info.";
-        problems.push(previous.problem(what, None, help));
+        problems.push(previous.problem(what, Some("login=previous".to_owned()), help));
     }
     if overdue.count > 0 {
         let what = "lock beyond its time limit".to_owned();

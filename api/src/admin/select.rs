@@ -13,6 +13,7 @@ use baton_model::node::held::HoldReason;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::object::Kind;
+use baton_model::ownership::without_route;
 use baton_model::state::ClusterState;
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -100,6 +101,8 @@ enum Of {
     Maintenance,
     Locked,
     Held,
+    Login,
+    Route,
     Rack,
     Conductor,
     Group,
@@ -152,6 +155,12 @@ impl Of {
                 .awaiting_decision()
                 .map_or("none", |held| held_for(held).as_str())
                 .to_owned(),
+            Self::Login if node.login_refused.is_some() => "refused".to_owned(),
+            Self::Login if node.relies_on_previous_password().is_some() => "previous".to_owned(),
+            Self::Route if without_route(state.conductors(), node).next().is_some() => {
+                "broken".to_owned()
+            }
+            Self::Login | Self::Route => "ok".to_owned(),
             Self::Rack => node.rack().into(),
             Self::Conductor => state.owner(node).map_or_else(
                 || "none".to_owned(),
@@ -178,6 +187,8 @@ impl Of {
             Self::Health => vec!["ok", "warning", "critical", "unknown"],
             Self::Event => vec!["critical", "none"],
             Self::Maintenance | Self::Locked => vec!["yes", "no"],
+            Self::Login => vec!["ok", "previous", "refused"],
+            Self::Route => vec!["ok", "broken"],
             Self::Held => {
                 let all = HoldReason::ALL.iter().map(|one| one.as_str());
                 all.chain(["none"]).collect()
@@ -194,7 +205,7 @@ impl Of {
     }
 }
 
-const KEYS: [(&str, Of); 14] = [
+const KEYS: [(&str, Of); 16] = [
     ("state", Of::State),
     ("power", Of::Power),
     ("fault", Of::Fault),
@@ -203,6 +214,8 @@ const KEYS: [(&str, Of); 14] = [
     ("maintenance", Of::Maintenance),
     ("locked", Of::Locked),
     ("held", Of::Held),
+    ("login", Of::Login),
+    ("route", Of::Route),
     ("rack", Of::Rack),
     ("conductor", Of::Conductor),
     ("group", Of::Group),

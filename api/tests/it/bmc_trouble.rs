@@ -2,6 +2,7 @@
 
 use crate::admin::{admin, get};
 use crate::world::World;
+use baton_api::AdminApi;
 use baton_model::command::{Command, NodeChange};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::node::detour::Detour;
@@ -12,6 +13,13 @@ use serde_json::{Value, json};
 fn entry<'a>(attention: &'a Value, words: &str) -> Option<&'a Value> {
     let mut entries = attention.as_array().expect("a list").iter();
     entries.find(|entry| entry["what"].as_str().expect("a text").contains(words))
+}
+
+/// Whether the selector of an entry finds the node `one`.
+async fn selects_one(api: &AdminApi, entry: &Value) -> bool {
+    let words = entry["select"].as_str().expect("a selector");
+    let path = format!("/admin/v1/fleet?select={}", words.replace('=', "%3D"));
+    get(api, &path).await.to_string().contains("\"one\"")
 }
 
 #[tokio::test]
@@ -54,6 +62,7 @@ async fn the_use_of_the_previous_password_is_shown_and_the_password_is_not() {
     let attention = get(&api, "/admin/v1/attention").await;
     let listed = entry(&attention, "previous password").expect("listed");
     assert_eq!(listed["names"], json!(["one"]));
+    assert!(selects_one(&api, listed).await);
     let shown = get(&api, "/admin/v1/nodes/one").await;
     assert_eq!(shown["previous_password"]["in_use"], true);
     for document in [attention, shown, world.get("/v1/nodes/one").await.json()] {
@@ -65,7 +74,7 @@ async fn the_use_of_the_previous_password_is_shown_and_the_password_is_not() {
 async fn the_conductor_that_cannot_reach_a_bmc_is_named_while_it_is_up() {
     let world = World::new();
     let id = world.enroll("one").await;
-    let detour = Detour::default().after_move("c2", "c1", WallMs(0));
+    let detour = Detour::default().after_move("c2", "rack-1", WallMs(0));
     world
         .cluster
         .act(id, vec![NodeChange::Detour(Box::new(detour))]);
@@ -74,10 +83,11 @@ async fn the_conductor_that_cannot_reach_a_bmc_is_named_while_it_is_up() {
     let attention = get(&api, "/admin/v1/attention").await;
     let listed = entry(&attention, "from conductor c2").expect("listed");
     assert_eq!(listed["names"], json!(["one"]));
+    assert!(selects_one(&api, listed).await);
     let shown = get(&api, "/admin/v1/nodes/one").await;
     assert_eq!(
         (&shown["conductor"], &shown["unreachable_from"]),
-        (&json!("c1"), &json!(["c2"]))
+        (&json!("rack-1"), &json!(["c2"]))
     );
     world.cluster.apply(Command::ConductorDown(session));
     let attention = get(&api, "/admin/v1/attention").await;

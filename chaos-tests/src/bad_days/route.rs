@@ -94,9 +94,9 @@ pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
         let own = calls.clone().filter(|(_, by)| Some(*by) == owner).count();
         let others = calls.count() - own;
         if others == 0 || others > own / 4 + 1 {
-            let node = machine.node;
+            let (node, calls) = (machine.node, &machine.calls);
             return Err(format!(
-                "{node}: {own} calls of its owner, {others} of others"
+                "{node}: {own} calls of its owner, {others} of others since {since}: {calls:?}"
             ));
         }
     }

@@ -9,7 +9,7 @@ use super::job::{Class, Job, JobId, Lane, PoolRefusal, Priority};
 use super::settings::{FIRST_CONTACT, PoolSettings};
 use crate::env::Mono;
 use crate::ids::{LogIndex, NodeId};
-use crate::machine::BmcError;
+use crate::machine::{BmcError, Call};
 use std::time::Duration;
 
 /// One BMC.
@@ -395,6 +395,10 @@ impl BmcState {
     pub(super) fn timeout(&self, job: &Job, now: Mono, told: &PoolSettings) -> Duration {
         if job.priority == Priority::Sensors {
             return SENSORS_TIMEOUT;
+        }
+        // The same on every conductor, whatever it has learned: their results are compared.
+        if job.call == Call::LogIn {
+            return told.write_timeout_min;
         }
         if job.call.is_laborious() {
             return told.walk_timeout;

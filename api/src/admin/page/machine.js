@@ -140,6 +140,8 @@ export const machine = ({ root, rest: name }) => {
         node.last_error && fact('Last error', rest(node.last_error)),
         known.login_refused && fact('Login', `refused for user ${known.login_refused.username}; correct driver_info, or end the maintenance to try again`),
         fact('Rack', el('a', { href: `#/fleet?${new URLSearchParams({ select: `rack=${known.rack}` })}` }, known.rack)),
+        known.previous_password?.in_use && fact('Login', 'with the previous password; the BMC refuses the one in driver_info'),
+        known.unreachable_from?.length > 0 && fact('Route', `${known.unreachable_from.join(', ')} cannot reach the BMC`),
         fact('Conductor', known.conductor ?? 'none', known.live_unknown_because && `: ${known.live_unknown_because}`),
         node.instance_uuid && fact('Instance', el('span', { class: 'mono' }, node.instance_uuid)),
         node.uuid && fact('UUID', el('span', { class: 'mono' }, node.uuid)),

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// Conductors that are asked after the first failure: two may share a broken route.
 const ROUND: usize = 2;
 
-/// A round is repeated this often if a conductor could not make its call.
+/// If a conductor could not make its call, the next failure causes another probe, at most so often.
 const REPEATS_MAX: u8 = 2;
 
 /// Afterwards one conductor is asked per so many failed calls: a dead rack gets a quarter more calls.
@@ -38,8 +38,10 @@ pub(super) struct Outage {
     failures: u32,
     /// Probes so far. It selects the next conductor.
     probes: usize,
-    /// Whether a round has ended in which each conductor made its call.
+    /// Whether the first round has been made.
     has_round: bool,
+    /// Whether a probe is to be repeated.
+    is_owed: bool,
     repeats: u8,
 }
 
@@ -56,7 +58,8 @@ enum Step {
         left: usize,
         since: Mono,
     },
-    /// `host` has reached the BMC, so this conductor tries once more.
+    /// `host` has reached the BMC, so this conductor makes the same call. A read has less time, and
+    /// may fail merely because the BMC has become slow.
     Confirming {
         host: Box<str>,
         since: Mono,
@@ -180,7 +183,8 @@ impl NodeCore {
             },
             Some(probed) => {
                 if probed.reach == Reach::Unknown && outage.repeats < REPEATS_MAX {
-                    (outage.has_round, outage.repeats) = (false, outage.repeats + 1);
+                    outage.repeats += 1;
+                    outage.is_owed = true;
                 }
                 if left > 0 && probed.others > ROUND - left {
                     Step::Due(left)
@@ -233,7 +237,7 @@ impl NodeCore {
                 outage.step = Step::Waiting;
             }
             Step::Confirming { read, .. } if read.is_due(now) => {
-                *read = Read::Sent(self.contact.call(Call::ReadPower, Priority::User, out));
+                *read = Read::Sent(self.contact.call(Call::LogIn, Priority::User, out));
             }
             Step::Moving(host) => self.move_away(context, host, out),
             Step::Waiting | Step::Asking { .. } | Step::Confirming { .. } => {}
@@ -353,11 +357,16 @@ impl Outage {
     fn failed(&mut self, is_confirmation: bool, started: Mono) {
         self.failures = self.failures.saturating_add(1);
         match &self.step {
-            Step::Confirming { host, since, .. } if is_confirmation || started >= *since => {
+            // While the breaker is open, another call may always get the turn of the confirmation.
+            Step::Confirming { host, since, read }
+                if is_confirmation || matches!(read, Read::At(_)) && started >= *since =>
+            {
                 self.step = Step::Moving(host.clone());
             }
             Step::Waiting if !self.has_round => self.step = Step::Due(ROUND),
-            Step::Waiting if self.failures >= FAILURES_PER_PROBE => self.step = Step::Due(1),
+            Step::Waiting if self.is_owed || self.failures >= FAILURES_PER_PROBE => {
+                (self.step, self.is_owed) = (Step::Due(1), false);
+            }
             _ => {}
         }
     }

@@ -453,7 +453,7 @@ impl World {
             return Err(self.away.1.clone());
         }
         match call {
-            Call::ReadPower => {
+            Call::ReadPower | Call::LogIn => {
                 self.reads += 1;
                 let session = Some(self.session.clone());
                 let health = self.hardware.health;
