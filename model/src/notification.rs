@@ -223,6 +223,9 @@ impl Found {
                     None if *state != old.power_state => self.recorded(*cause, old, new),
                     None => {}
                 },
+                NodeChange::Correct(_) if new.power_state != old.power_state => {
+                    self.recorded(PowerCause::Sync, old, new);
+                }
                 NodeChange::CloseIntent(_) => {
                     if let Some(action) = switching.take() {
                         self.about(new, action, Status::Error);

@@ -10,6 +10,7 @@ use super::ramdisk::Chance;
 use super::record::NodeRecord;
 use super::relatives::{Parent, Relatives};
 use crate::command::{NodeChange, Reply};
+use crate::corrections;
 use crate::env::Mono;
 use crate::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
 use crate::machine::{AgentFailure, Answer, BmcError, BmcSession, Call, ErrorClass, SensorCounts};
@@ -64,6 +65,11 @@ impl Context<'_> {
             level: self.level,
             provided: self.knobs.provided,
         }
+    }
+
+    /// Whether power sync has its safeguards: they are switched on, and the cluster can store holds.
+    pub(super) const fn has_brake(&self) -> bool {
+        self.level >= corrections::LEVEL && self.knobs.safeguards.limit.is_some()
     }
 
     /// Whether the machine is read and nothing follows from what it says: firmware is written to it or to a relative, or its parent is

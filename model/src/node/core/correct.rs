@@ -43,14 +43,14 @@ impl NodeCore {
         NodeChange::Correct(Correction {
             expected,
             limit,
-            is_paced: context.knobs.safeguards.limit.is_some(),
+            is_paced: context.has_brake(),
             fault: self.fault_against(context, expected),
             notify: context.knobs.notify,
         })
     }
 
     fn fault_against(&self, context: Context<'_>, expected: PowerState) -> Option<Box<str>> {
-        let applies = expected == PowerState::On && context.knobs.safeguards.limit.is_some();
+        let applies = expected == PowerState::On && context.has_brake();
         applies.then(|| self.start_fault()).flatten()
     }
 
@@ -68,8 +68,7 @@ impl NodeCore {
 
     /// A power fault erases the recorded state. This change remembers that the machine ran.
     pub(super) fn remember_running(&self, context: Context<'_>) -> Option<NodeChange> {
-        let applies = context.level >= corrections::LEVEL
-            && context.knobs.safeguards.limit.is_some()
+        let applies = context.has_brake()
             && self.record.power_state == Some(PowerState::On)
             && self.record.held.is_none();
         let held = Held::new(PowerState::On, HoldReason::Outage, context.wall);

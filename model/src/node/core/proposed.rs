@@ -81,6 +81,12 @@ impl NodeCore {
             asker,
             answer: Err(error),
         };
+        if let (Then::Start { asker: None, .. }, Refusal::Rule(refused)) = (&then, &refusal)
+            && self.record.queued.is_some()
+        {
+            // A retry would block the queue of the rack for as long as the rule applies.
+            return self.cancel_turn(refused.text.clone(), out);
+        }
         if let Then::Close(work) = &then {
             out.extend(work.answer());
         }

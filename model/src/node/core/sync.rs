@@ -217,6 +217,11 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         self.confirmed = Some((context.now, context.wall));
+        // Reads that failed in an outage are no failed corrections. A fault would now forget that
+        // the machine ran.
+        if self.was_unreachable && context.has_brake() {
+            self.failures = 0;
+        }
         if self.failures >= context.knobs.sync_retries_max {
             self.fault(context, Some(actual), None, out);
             return;

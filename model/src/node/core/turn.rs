@@ -83,18 +83,18 @@ impl NodeCore {
                 caller,
             };
             if let Err(refused) = self.check(context, &request) {
-                let error = NodeChange::LastError(Some(refused.text));
-                self.propose(
-                    expect,
-                    vec![NodeChange::Queue(None), error],
-                    Then::Rest,
-                    out,
-                );
+                self.cancel_turn(refused.text, out);
                 return true;
             }
         }
         self.switch(context, &queued, out);
         true
+    }
+
+    /// The queued change is not allowed any more.
+    pub(super) fn cancel_turn(&mut self, error: Box<str>, out: &mut Vec<Effect>) {
+        let changes = vec![NodeChange::Queue(None), NodeChange::LastError(Some(error))];
+        self.propose(Some(self.record.revision), changes, Then::Rest, out);
     }
 
     /// Takes the lock for a power change whose caller does not wait.

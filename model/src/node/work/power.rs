@@ -4,7 +4,7 @@ use super::{
     LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, plan,
 };
 use crate::command::NodeChange;
-use crate::corrections::{self, Correction};
+use crate::corrections::Correction;
 use crate::hardware::{PowerDriver, fake, supported_power_requests};
 use crate::machine::{Answer, BmcCommand, Call, Health, PowerAction, PowerReading};
 use crate::node::boot;
@@ -110,8 +110,7 @@ impl Power {
         };
         let applies = self.is_by_sync()
             && self.request == PowerRequest::On
-            && view.context.level >= corrections::LEVEL
-            && knobs.safeguards.limit.is_some()
+            && view.context.has_brake()
             && read.power == PowerReading::Off
             && read.health == Some(Health::Critical);
         applies.then(|| Correction {

@@ -339,6 +339,19 @@ fn an_outage_remembers_exactly_the_machines_that_ran_and_came_back_off() {
 }
 
 #[test]
+fn no_length_of_an_outage_makes_baton_forget_a_machine() {
+    for failed_reads in 0..8 {
+        let mut world = running();
+        world.others_were_corrected(0..6);
+        world.bmc = dead();
+        world.advance(SECOND * 120 * failed_reads);
+        world.bmc = Ok(PowerReading::Off);
+        world.advance(SECOND * 900);
+        assert!(world.record().can_resume(), "after {failed_reads}");
+    }
+}
+
+#[test]
 fn an_option_starts_machines_after_outages_of_any_length_but_not_during_a_hold() {
     for (is_long, is_held) in [(true, false), (false, false), (true, true), (false, true)] {
         let mut world = running();

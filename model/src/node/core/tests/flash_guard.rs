@@ -96,6 +96,18 @@ fn power_sync_and_users_leave_the_relative_of_an_update_alone() {
 }
 
 #[test]
+fn a_queued_start_that_an_update_forbids_leaves_the_queue() {
+    for mut world in families() {
+        world.commit(Command::RaiseLevel(3));
+        cleans_other(&mut world, vec![update()]);
+        world.request(1, NodeRequest::PacedPower((PowerRequest::Reboot, None)));
+        world.advance(Duration::from_secs(2));
+        assert_eq!((&world.record().queued, &world.acted), (&None, &Vec::new()));
+        assert!(world.error().unwrap().contains("has a firmware update"));
+    }
+}
+
+#[test]
 fn a_step_before_the_update_switches_the_children() {
     let [mut world, _] = families();
     let step = json!({"step": "reboot", "execute_on_child_nodes": true});
