@@ -441,7 +441,11 @@ impl Entry<'_> {
                 let before = std::mem::replace(&mut record.power_state, state);
                 let changed = before != state;
                 let is_unmet = |source: PowerSource| source.cause == PowerCause::Unmet;
-                if changed || record.power_source.is_none_or(is_unmet) {
+                // A running bulk start must see the power-off of a machine that was off already.
+                let is_stop = cause == PowerCause::User
+                    && state == Some(PowerState::Off)
+                    && self.state.level() >= 3;
+                if changed || is_stop || record.power_source.is_none_or(is_unmet) {
                     record.power_source = Some(PowerSource {
                         cause,
                         conductor: session.conductor,
@@ -761,7 +765,7 @@ pub fn illegal(record: &NodeRecord, verb: Verb) -> Refused {
 /// and the machine's power state is read instead of being set to the old one.
 pub fn leave_backup(node: &mut NodeRecord) {
     let held = Held::after_restore(node).filter(|_| PowerDriver::of(node).has_bmc());
-    node.held = held.map(Box::new).or_else(|| node.held.take());
+    node.held = held.map(Box::new);
     node.queued = None;
     let state = node.provision_state;
     if state.at_takeover() != Takeover::Keep {

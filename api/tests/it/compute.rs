@@ -4,8 +4,9 @@ use crate::admin::{admin, ask};
 use crate::world::World;
 use axum::http::{Method, StatusCode};
 use baton_model::command::{Command, EditNode, EventDone, EventOutcome, NodeChange};
-use baton_model::ids::NodeId;
+use baton_model::ids::{NodeId, WallMs};
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::outbox::Told;
 use baton_model::port::node::{Caller, NodeRequest};
@@ -195,4 +196,34 @@ async fn operators_see_what_was_told_what_waits_and_what_is_dead_and_decide_abou
         text.contains("baton_compute_event_results_total{result=\"HTTP 503\"} 4"),
         "{text}"
     );
+}
+
+#[tokio::test]
+async fn nova_is_recognised_at_a_held_node_without_compute_user() {
+    let world = World::with(|_| {});
+    world.cluster.apply(Command::RaiseLevel(3));
+    let (node, _) = on_instance(&world).await;
+    world.cluster.act(node, change(PowerState::On));
+    let held = Held {
+        expected: PowerState::Off,
+        reason: HoldReason::Hold,
+        since: WallMs(0),
+        fault: None,
+    };
+    world
+        .cluster
+        .act(node, vec![NodeChange::Hold(Box::new(held))]);
+    for (user, status) in [
+        ("nova", StatusCode::CONFLICT),
+        ("admin", StatusCode::ACCEPTED),
+    ] {
+        let body = json!({"target": "power off"}).to_string();
+        let path = "/v1/nodes/one/states/power";
+        let headers = [
+            ("x-openstack-ironic-api-version", "1.115"),
+            ("x-user-name", user),
+        ];
+        let response = world.raw(Method::PUT, path, &headers, body).await;
+        assert_eq!(response.status, status, "{user}");
+    }
 }

@@ -29,7 +29,7 @@ pub enum HoldReason {
     Hold,
     /// Its BMC reported a hardware fault.
     Fault,
-    /// It was on before its BMC stopped responding.
+    /// It was on before its BMC stopped responding, or failed to start it again.
     Outage,
     /// It was free in the backup that the cluster was restored from, and may be in use now.
     Restore,
@@ -64,7 +64,7 @@ impl HoldReason {
             Self::Brake => "too many machines changed their power state within a short time",
             Self::Hold => "an operator holds all power corrections",
             Self::Fault => "its BMC reported a hardware fault",
-            Self::Outage => "its BMC was unreachable, as in a power outage",
+            Self::Outage => "its BMC was unreachable, as in a power outage, or did not start it",
             Self::Restore => "the cluster was restored from a backup",
         }
     }

@@ -14,7 +14,11 @@ const RESTORE_MAINTENANCE: &str = "The power state of this free machine differs 
 
 impl Held {
     /// The hold of a node that comes from a backup. It ends if the first read finds the same state.
+    /// What baton expected of other machines is out of date.
     pub(crate) fn after_restore(node: &NodeRecord) -> Option<Self> {
+        if node.is_held_for(HoldReason::Restore) {
+            return node.held.as_deref().cloned();
+        }
         let is_free = matches!(
             node.provision_state,
             ProvisionState::Available | ProvisionState::Manageable
@@ -22,8 +26,7 @@ impl Held {
         let expected = node.power_state.filter(|state| *state != PowerState::Error);
         let since = node.updated_at.unwrap_or(node.created_at);
         let expected = expected.unwrap_or(PowerState::Off);
-        (is_free && !node.is_held_for(HoldReason::Restore))
-            .then(|| Self::new(expected, HoldReason::Restore, since))
+        is_free.then(|| Self::new(expected, HoldReason::Restore, since))
     }
 }
 

@@ -55,6 +55,9 @@ impl fmt::Display for PowerState {
     }
 }
 
+/// How `last_error` begins after a power request has failed or was cancelled, as in Ironic.
+pub const FAILED: &str = "Failed to change power state";
+
 /// How texts show a recorded state that may be null; Ironic prints Python's `None`.
 #[must_use]
 pub fn show(state: Option<PowerState>) -> &'static str {

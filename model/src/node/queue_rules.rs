@@ -23,10 +23,8 @@ impl NodeRecord {
             .as_ref()
             .filter(|_| self.maintenance && !old.maintenance)
         {
-            let request = queued.request;
-            let error =
-                format!("The request '{request}' was cancelled: the node was set to maintenance.");
-            self.last_error = Some(error.into());
+            self.last_error =
+                Some(queued.failure("the node was set to maintenance before its turn"));
             self.cancel_queued();
         }
     }

@@ -5,7 +5,7 @@
 //! log entry. So the interval holds across conductors and takeovers, and no two clocks are compared.
 
 use super::intent::IntentKind;
-use super::power::{Caller, PowerRequest};
+use super::power::{Caller, FAILED, PowerRequest};
 use serde::{Deserialize, Serialize};
 
 /// See the module.
@@ -37,6 +37,11 @@ pub enum Turn {
 pub const AHEAD_MAX: usize = 16;
 
 impl Queued {
+    /// The `last_error` of a change that is cancelled.
+    pub(super) fn failure(&self, cause: &str) -> Box<str> {
+        format!("{FAILED} to '{}': {cause}", self.request).into()
+    }
+
     /// The work that carries it out.
     pub(super) const fn work(&self) -> IntentKind {
         IntentKind::Power {

@@ -24,6 +24,8 @@ pub(crate) fn has_own_supply(node: &NodeRecord) -> bool {
 pub struct Parent {
     /// It is recorded off, or is being switched.
     pub is_off: bool,
+    /// It is being switched on, or waits for its turn to be.
+    pub is_starting: bool,
     /// It is in maintenance: somebody may be working on it.
     pub in_maintenance: bool,
 }
@@ -36,6 +38,7 @@ impl Parent {
         (!has_own_supply(node)).then(|| Self {
             is_off: parent.power_state == Some(PowerState::Off)
                 || parent.target_power_state.is_some(),
+            is_starting: parent.target_power_state == Some(PowerState::On),
             in_maintenance: parent.maintenance,
         })
     }

@@ -26,7 +26,7 @@ fn place_of(node: &NodeRecord) -> Option<Place> {
 impl PowerIndex {
     pub(super) fn insert(&mut self, node: &NodeRecord) {
         self.starts.extend(place_of(node));
-        if node.is_held_for(HoldReason::Brake) && node.awaiting_decision().is_some() {
+        if node.is_held_for(HoldReason::Brake) && node.can_resume() {
             self.braked.insert(node.id);
         }
     }

@@ -4,7 +4,7 @@ use super::Admin;
 use super::forward::{Forwarder, Refusal};
 use axum::http::Method;
 use baton_model::ids::NodeId;
-use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
+use baton_model::node::power::{FAILED, PowerCause, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -15,9 +15,6 @@ const LIMIT: Duration = Duration::from_secs(900);
 
 /// How often the local record is checked, which costs one lookup.
 const POLL_EVERY: Duration = Duration::from_millis(50);
-
-/// How `last_error` begins after a power request has failed, as in Ironic.
-const FAILED: &str = "Failed to change power state";
 
 /// `planned` is the record when the action began, which may be long ago.
 pub(super) async fn switch(
@@ -36,7 +33,9 @@ pub(super) async fn switch(
             && now
                 .power_source
                 .is_some_and(|source| source.cause == PowerCause::User);
-        if was_stopped && request.target() == PowerState::On {
+        let is_stopping =
+            now.target_power_state == Some(PowerState::Off) && now.intent != planned.intent;
+        if (was_stopped || is_stopping) && request.target() == PowerState::On {
             return Err("a user has switched the machine off after this action began".to_owned());
         }
     }

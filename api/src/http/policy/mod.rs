@@ -295,6 +295,12 @@ impl Access {
         self.is_compute
     }
 
+    /// Whether Keystone has given the caller the role of OpenStack's services.
+    pub(crate) fn is_service(&self) -> bool {
+        let person = self.person.as_ref();
+        person.is_some_and(|(person, _)| person.roles.iter().any(|role| &**role == "service"))
+    }
+
     /// Whether the caller may do it to some things only.
     pub(crate) const fn is_limited(&self) -> bool {
         self.is_limited

@@ -44,6 +44,8 @@ pub(crate) async fn set(
     let caller = if call.access.is_compute() {
         check_race(&cluster, &node, request)?;
         Caller::Compute
+    } else if node.held.is_some() && paced.is_none() && may_be_compute(&call) {
+        Caller::Compute
     } else {
         Caller::Operator
     };
@@ -77,6 +79,11 @@ pub(crate) async fn inject_nmi(cluster: Handle, call: Call) -> Result<Reply, Api
     let nmi = BmcCommand::Power(PowerAction::Nmi);
     cluster.send(&call, &node, nmi).await?;
     Ok(Reply::done(None))
+}
+
+/// A hold must withstand Nova even if `[notifier] compute_user` is not set.
+fn may_be_compute(call: &Call) -> bool {
+    call.access.is_service() || call.user.as_deref() == Some("nova")
 }
 
 /// The compute service may not undo a change that it has not heard of: it would force its old view on the machine.

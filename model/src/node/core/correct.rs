@@ -49,16 +49,21 @@ impl NodeCore {
         })
     }
 
-    fn fault_against(&self, context: Context<'_>, expected: PowerState) -> Option<Box<str>> {
+    pub(super) fn fault_against(
+        &self,
+        context: Context<'_>,
+        expected: PowerState,
+    ) -> Option<Box<str>> {
         let applies = expected == PowerState::On && context.has_brake();
-        applies.then(|| self.start_fault()).flatten()
+        applies.then(|| self.start_fault(context)).flatten()
     }
 
     /// The change that brings the fault of a held machine up to the last read.
     pub(super) fn update_fault(&self, context: Context<'_>) -> Option<NodeChange> {
         let held = self.record.held.as_deref()?;
         let fault = self.fault_against(context, held.expected);
-        (fault != held.fault).then(|| {
+        let is_known = fault.is_some() || !self.awaits_sensors();
+        (is_known && fault != held.fault).then(|| {
             NodeChange::Hold(Box::new(Held {
                 fault,
                 ..held.clone()
@@ -66,13 +71,26 @@ impl NodeCore {
         })
     }
 
-    /// A power fault erases the recorded state. This change remembers that the machine ran.
+    /// The change that remembers that the machine ran, before another power state is recorded.
     pub(super) fn remember_running(&self, context: Context<'_>) -> Option<NodeChange> {
         let applies = context.has_brake()
             && self.record.power_state == Some(PowerState::On)
+            // Somebody has tried to switch it off.
+            && !self.may_be_late(context)
             && self.record.held.is_none();
         let held = Held::new(PowerState::On, HoldReason::Outage, context.wall);
         applies.then(|| NodeChange::Hold(Box::new(held)))
+    }
+
+    /// What follows if a machine is off after some failed reads, and is not corrected.
+    pub(super) fn after_short_outage(&mut self, context: Context<'_>) -> Vec<NodeChange> {
+        let was_unreachable = std::mem::take(&mut self.was_unreachable);
+        let Some(hold) = self.remember_running(context).filter(|_| was_unreachable) else {
+            return Vec::new();
+        };
+        let starts = context.knobs.safeguards.starts_after_outage;
+        let start = starts.then(|| self.correction(context, PowerState::On, None));
+        [hold].into_iter().chain(start).collect()
     }
 
     /// What follows from the first read after a power fault.

@@ -181,16 +181,25 @@ impl NodeCore {
         }
     }
 
+    /// Whether sensors are read periodically, and the readings are missing or being renewed.
+    pub(super) fn awaits_sensors(&self) -> bool {
+        let periodic = self.sensing.as_ref().filter(|one| one.due.is_some());
+        periodic.is_some_and(|one| one.heard.is_none() || one.is_reading())
+    }
+
     /// The known fault that forbids power sync to start the machine. A BMC that reports critical
     /// health does not say which part has failed, so that counts too.
-    pub(super) fn start_fault(&self) -> Option<Box<str>> {
+    pub(super) fn start_fault(&self, context: Context<'_>) -> Option<Box<str>> {
         /// Parts of the words with which BMCs log faults of cooling and power.
         const WORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
         let sensor = self.sensors().iter().find(|sensor| {
             sensor.health == Some(Health::Critical)
                 && !matches!(sensor.kind, SensorKind::Disk | SensorKind::Memory)
         });
-        let alarm = self.record.log_alarm.as_ref().filter(|alarm| {
+        let recorded = self.record.log_alarm.as_deref();
+        let sensing = self.sensing.as_ref();
+        let read = sensing.and_then(|sensing| sensing.log.alarm(recorded, context.wall));
+        let alarm = read.as_ref().or(recorded).filter(|alarm| {
             let text = alarm.text.to_lowercase();
             alarm.is_open && WORDS.iter().any(|word| text.contains(word))
         });

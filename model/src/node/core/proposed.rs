@@ -85,7 +85,7 @@ impl NodeCore {
             && self.record.queued.is_some()
         {
             // A retry would block the queue of the rack for as long as the rule applies.
-            return self.cancel_turn(refused.text.clone(), out);
+            return self.cancel_turn(&refused.text, out);
         }
         if let Then::Close(work) = &then {
             out.extend(work.answer());

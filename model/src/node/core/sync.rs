@@ -110,7 +110,10 @@ impl NodeCore {
             _ if !self.is_read_for(context, why) => self.due = context.now,
             _ if why == Why::Observe => self.observed(context, &result),
             Err(error) if self.is_not_yet_reachable(&error) => self.due = self.next_due(context),
-            Err(error) => self.read_failed(context, why, &error.to_string(), out),
+            Err(error) => {
+                self.was_unreachable = why != Why::Recovery && error.may_pass();
+                self.read_failed(context, why, &error.to_string(), out);
+            }
             Ok(reading) => match (why, PowerState::from_reading(reading)) {
                 (Why::Recovery, Some(actual)) => self.recovered(context, actual, out),
                 (Why::Sync | Why::Confirm(_) | Why::Observe, Some(actual)) => {
@@ -227,13 +230,10 @@ impl NodeCore {
             return;
         }
         let revision = Some(self.record.revision);
-        let may_be_late = self.record.power_source.is_some_and(|source| {
-            source.cause == PowerCause::Unmet && context.wall.0 < source.at.0 + LATE_MS_MAX
-        });
         let can_force = context.knobs.force
             && !self.record.disable_power_off
             && recorded != PowerState::Error
-            && !may_be_late
+            && !self.may_be_late(context)
             // A held machine that changes has returned to its expected state.
             && self.record.held.is_none();
         if can_force {
@@ -241,9 +241,17 @@ impl NodeCore {
         } else {
             out.push(Effect::Note(Note::Recorded { actual, recorded }));
             self.failures = 0;
-            let changes = vec![self.power(context, Some(actual), PowerCause::Sync)];
+            let mut changes = vec![self.power(context, Some(actual), PowerCause::Sync)];
+            changes.extend(self.after_short_outage(context));
             self.propose(revision, changes, Then::Rest, out);
         }
+    }
+
+    /// Whether the machine may still carry out a request that has failed.
+    pub(super) fn may_be_late(&self, context: Context<'_>) -> bool {
+        self.record.power_source.is_some_and(|source| {
+            source.cause == PowerCause::Unmet && context.wall.0 < source.at.0 + LATE_MS_MAX
+        })
     }
 
     fn read_failed(&mut self, context: Context<'_>, why: Why, error: &str, out: &mut Vec<Effect>) {
@@ -261,7 +269,6 @@ impl NodeCore {
             return;
         }
         self.failures = self.failures.saturating_add(1);
-        self.was_unreachable = true;
         let attempts_max = context.knobs.sync_retries_max;
         if self.failures == attempts_max {
             self.ask_before_fault();
@@ -286,6 +293,7 @@ impl NodeCore {
         error: Option<&str>,
         out: &mut Vec<Effect>,
     ) {
+        self.was_unreachable = false;
         let seen = show(actual);
         let mut reason = format!(
             "During sync_power_state, max retries exceeded for node {}, node state {seen} does not match expected \
@@ -309,7 +317,7 @@ impl NodeCore {
                 reason,
             },
         ];
-        changes.extend(self.remember_running(context).filter(|_| actual.is_none()));
+        changes.extend(self.remember_running(context));
         self.propose(Some(self.record.revision), changes, Then::Rest, out);
     }
 

@@ -71,9 +71,19 @@ impl NodeCore {
             return true;
         }
         let (expect, expected) = (Some(self.record.revision), queued.request.target());
-        if context.turn == Some(Turn::Held) {
+        let is_correction = queued.caller.is_none();
+        let has_fault = is_correction && self.fault_against(context, expected).is_some();
+        if context.turn == Some(Turn::Held) || has_fault {
             let change = self.correction(context, expected, None);
             self.propose(expect, vec![change], Then::Rest, out);
+            return true;
+        }
+        let waits_for_parent = context.parent.is_some_and(|parent| parent.is_starting);
+        if is_correction && waits_for_parent && queued.rack.is_some() {
+            // Power sync leaves a child alone until its parent is on.
+            let requeue = vec![NodeChange::Queue(Some(queued))];
+            self.first_since = None;
+            self.propose(expect, requeue, Then::Rest, out);
             return true;
         }
         if let Some(caller) = queued.caller {
@@ -83,7 +93,7 @@ impl NodeCore {
                 caller,
             };
             if let Err(refused) = self.check(context, &request) {
-                self.cancel_turn(refused.text, out);
+                self.cancel_turn(&refused.text, out);
                 return true;
             }
         }
@@ -92,8 +102,9 @@ impl NodeCore {
     }
 
     /// The queued change is not allowed any more.
-    pub(super) fn cancel_turn(&mut self, error: Box<str>, out: &mut Vec<Effect>) {
-        let changes = vec![NodeChange::Queue(None), NodeChange::LastError(Some(error))];
+    pub(super) fn cancel_turn(&mut self, cause: &str, out: &mut Vec<Effect>) {
+        let error = self.record.queued.as_ref().map(|one| one.failure(cause));
+        let changes = vec![NodeChange::Queue(None), NodeChange::LastError(error)];
         self.propose(Some(self.record.revision), changes, Then::Rest, out);
     }
 

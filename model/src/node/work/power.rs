@@ -12,7 +12,7 @@ use crate::node::edit::Refused;
 use crate::node::held::CRITICAL_HEALTH;
 use crate::node::hold_rules;
 use crate::node::intent::BmcWrite;
-use crate::node::power::{Caller, PowerCause, PowerRequest, PowerState};
+use crate::node::power::{Caller, FAILED, PowerCause, PowerRequest, PowerState};
 use crate::node::provision::ProvisionState;
 use crate::node::ramdisk::Ramdisk;
 use crate::node::record::NodeRecord;
@@ -319,10 +319,10 @@ impl WorkKind for Power {
         let request = self.request;
         // A reboot is not read first in Ironic, so its read fails as the reboot itself does.
         if reading && !request.is_reboot() {
-            return format!("Failed to change power state to '{request}': {error}");
+            return format!("{FAILED} to '{request}': {error}");
         }
         let target = request.target();
-        format!("Failed to change power state to '{target}' by '{request}': {error}")
+        format!("{FAILED} to '{target}' by '{request}': {error}")
     }
 
     fn failed(&self, _: &NodeRecord) -> Vec<NodeChange> {

@@ -382,6 +382,107 @@ fn a_resumed_start_that_fails_is_not_forgotten() {
     assert_eq!(world.held_for(), Some(HoldReason::Outage));
 }
 
+#[test]
+fn a_machine_that_was_not_started_again_is_remembered() {
+    let causes: [fn(&mut World); 2] = [
+        |world| world.obeys = false,
+        |world| world.knobs.force = false,
+    ];
+    for cause in causes {
+        let mut world = running();
+        cause(&mut world);
+        world.bmc = dead();
+        world.interval();
+        world.bmc = Ok(PowerReading::Off);
+        world.advance(SECOND * 1800);
+        assert_eq!(world.held_for(), Some(HoldReason::Outage));
+    }
+}
+
+#[test]
+fn a_machine_whose_power_is_cut_after_a_failed_power_off_is_not_started() {
+    let mut world = running();
+    world.knobs.safeguards.starts_after_outage = true;
+    world.obeys = false;
+    world.power(1, PowerRequest::Off);
+    world.interval();
+    world.has_an_outage(PowerReading::Off);
+    assert_eq!((&world.record().held, &world.acted), (&None, &vec![OFF]));
+}
+
+#[test]
+fn a_read_that_failed_in_another_way_is_no_outage() {
+    let mut world = running();
+    world.knobs.safeguards.starts_after_outage = true;
+    world.others_were_corrected(0..6);
+    world.bmc = Err(declined());
+    world.interval();
+    world.is_switched_off();
+    assert_eq!(world.held_for(), Some(HoldReason::Brake));
+}
+
+#[test]
+fn a_trip_that_is_logged_since_the_last_power_read_keeps_the_machine_off() {
+    let mut world = running();
+    world.knobs.sensor_interval = Some(SECOND * 30);
+    world.advance(SECOND * 125);
+    world.hardware.logs("CPU thermal trip", None);
+    world.is_switched_off();
+    assert_eq!(world.held_for(), Some(HoldReason::Fault));
+}
+
+#[test]
+fn a_takeover_keeps_the_fault_of_a_sensor_and_a_fault_does_not_keep_the_brake() {
+    let mut world = running();
+    world.hardware.health = Some(Health::Ok);
+    world.knobs.health = false;
+    world.knobs.sensor_interval = Some(SECOND * 60);
+    world.others_were_corrected(0..5);
+    world.is_switched_off();
+    assert!(world.state.is_braked());
+    world.hardware.fan = Some(Health::Critical);
+    world.advance(SECOND * 240);
+    assert!(!world.state.is_braked());
+    // The mock draws the time of the first round from the index of the log.
+    world.index += 50_000;
+    world.rebuild();
+    let reads = world.reads;
+    world.advance(SECOND * 5);
+    assert!(world.reads > reads && !world.record().can_resume());
+}
+
+#[test]
+fn the_power_off_of_a_machine_that_is_off_shows_in_its_record() {
+    let mut world = running();
+    world.has_an_outage(PowerReading::Off);
+    world.power(1, PowerRequest::Off);
+    world.advance(SECOND);
+    assert_eq!(world.record().power_source.unwrap().cause, PowerCause::User);
+}
+
+#[test]
+fn a_resumed_child_waits_for_its_parent() {
+    let mut world = running();
+    world.has_an_outage(PowerReading::Off);
+    world.decide(CorrectionsCommand::Resume(vec![NODE]));
+    world.others_differ(0..1);
+    world.edit(NodeEdit::ParentNode(Some(NEIGHBOUR)));
+    world.advance(SECOND * 10);
+    assert_eq!(world.acted, Vec::new());
+    world.act_on(NEIGHBOUR, NodeChange::Queue(None));
+    world.advance(SECOND * 5);
+    assert_eq!(world.acted, vec![ON]);
+}
+
+#[test]
+fn a_restore_forgets_which_machines_ran_before_an_outage() {
+    let mut world = running();
+    world.has_an_outage(PowerReading::Off);
+    let mut node = world.record().clone();
+    leave_backup(&mut node);
+    assert_eq!(node.held, None);
+}
+
 /// A machine that was free and off in the backup.
 fn restored(now: PowerReading) -> World {
     let mut world = World::new(|node| {

@@ -103,7 +103,8 @@ fn a_queued_start_that_an_update_forbids_leaves_the_queue() {
         world.request(1, NodeRequest::PacedPower((PowerRequest::Reboot, None)));
         world.advance(Duration::from_secs(2));
         assert_eq!((&world.record().queued, &world.acted), (&None, &Vec::new()));
-        assert!(world.error().unwrap().contains("has a firmware update"));
+        let error = world.error().unwrap();
+        assert!(error.starts_with(crate::node::power::FAILED) && error.contains("has a firmware"));
     }
 }
 
