@@ -117,6 +117,7 @@ nav:
           - adr/0034-keep-console-output-in-the-memory-of-two-conductors.md
           - adr/0035-end-work-early-in-one-function.md
           - adr/0036-store-the-author-of-a-value.md
+          - adr/0037-decide-corrections-in-the-log.md
           - adr/0040-ask-another-conductor-before-a-power-fault.md
           - adr/0041-keep-the-previous-bmc-password.md
           - adr/0042-one-budget-of-refused-logins-per-bmc.md

@@ -10,6 +10,8 @@ const INSTANCE: Uuid = Uuid::from_u128(9);
 const SECOND: Duration = Duration::from_secs(1);
 const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(100));
 
+type Event = fn(&mut World);
+
 fn running() -> World {
     let mut world = World::new(|node| node.instance_uuid = Some(INSTANCE));
     world.commit(Command::RaiseLevel(3));
@@ -170,7 +172,7 @@ fn without_the_brake_every_machine_is_corrected_as_in_ironic() {
 
 #[test]
 fn a_hold_ends_by_accepting_by_a_request_or_when_the_machine_returns() {
-    let ends: [fn(&mut World); 3] = [
+    let ends: [Event; 3] = [
         |world| world.decide(CorrectionsCommand::Accept(vec![NODE])),
         |world| world.power(1, PowerRequest::Off),
         |world| world.bmc = Ok(PowerReading::On),
@@ -255,7 +257,7 @@ fn other_racks_power_off_and_single_requests_do_not_wait() {
 
 #[test]
 fn a_queued_start_is_stopped_by_power_off_maintenance_a_hold_or_a_new_fault() {
-    let stops: [fn(&mut World); 4] = [
+    let stops: [Event; 4] = [
         |world| world.power(1, PowerRequest::Off),
         |world| {
             world.edit(NodeEdit::Maintenance {
@@ -299,7 +301,7 @@ fn a_machine_with_a_fault_is_started_only_once_the_fault_is_gone_and_an_operator
 
 #[test]
 fn a_failed_fan_and_a_logged_leak_are_faults() {
-    let faults: [(fn(&mut World), &str); 2] = [
+    let faults: [(Event, &str); 2] = [
         (|world| world.hardware.fan = Some(Health::Critical), "Fan"),
         (|world| world.hardware.logs("Leak detected", None), "Leak"),
     ];
@@ -384,7 +386,7 @@ fn a_resumed_start_that_fails_is_not_forgotten() {
 
 #[test]
 fn a_machine_that_was_not_started_again_is_remembered() {
-    let causes: [fn(&mut World); 2] = [
+    let causes: [Event; 2] = [
         |world| world.obeys = false,
         |world| world.knobs.force = false,
     ];
@@ -522,7 +524,7 @@ fn a_restored_machine_is_free_after_a_read_that_agrees_with_the_backup() {
 
 #[test]
 fn a_restored_machine_that_differs_waits_for_an_operator() {
-    let releases: [fn(&mut World); 2] = [
+    let releases: [Event; 2] = [
         |world| world.decide(CorrectionsCommand::Accept(vec![NODE])),
         |world| {
             world.edit(NodeEdit::Maintenance {
