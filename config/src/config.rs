@@ -133,8 +133,8 @@ impl Config {
             .filter(|_| self.wants_notifications() || !self.sensor_topics().is_empty())
     }
 
-    /// Warnings about a valid configuration: former names, options without effect in this version, passwords without encryption, and cleaning
-    /// that cannot work.
+    /// Warnings about a valid configuration: former names, options without effect in this version, passwords without encryption, cleaning
+    /// that cannot work, and agent tokens that projects can get.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let unencrypted = self.default.auth_strategy != AuthStrategy::NoAuth
@@ -148,6 +148,14 @@ impl Config {
         let unable = unable.then(|| {
             "machines cannot be cleaned, so `baremetal node provide` will fail: set `deploy.listen`, or `conductor.automated_clean` to \
              false"
+                .to_owned()
+        });
+        let is_open = self.default.auth_strategy == AuthStrategy::Keystone
+            && self.deploy.listen.is_some()
+            && self.deploy.agent_networks.is_empty();
+        let is_open = is_open.then(|| {
+            "whoever reaches `deploy.listen` and knows a MAC address can get the token of an agent that boots by iPXE or \
+             `deploy_iso`, and agents that call the port of the API get none: set `deploy.agent_networks`"
                 .to_owned()
         });
         let nova = &self.nova;
@@ -177,6 +185,7 @@ impl Config {
             .chain(planned)
             .chain(unencrypted)
             .chain(unable)
+            .chain(is_open)
             .chain(is_refused)
             .collect()
     }

@@ -4,6 +4,8 @@
 //! Only the place that it calls from tells it from them.
 
 use super::identity::Peer;
+use crate::cluster::Cluster;
+use crate::options::Auth;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use baton_model::inspection::subnet::is_in;
@@ -22,19 +24,34 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
+    /// Without `agent_networks`, the port of the API is closed to agents only where projects reach
+    /// it, and only once no conductor of a former version would accept them there.
+    pub(crate) fn may_be_agent(self, cluster: &Cluster) -> bool {
+        let options = cluster.options();
+        let has_projects = matches!(options.auth, Auth::Keystone(_));
+        let is_api_closed = has_projects && cluster.state().level() >= 3;
+        self.is_accepted(&options.agent_networks, is_api_closed)
+    }
+
     /// `networks` is `[deploy] agent_networks`. A refusal is logged, since the agent shows it only on
     /// the console of its machine.
-    pub(crate) fn may_be_agent(self, networks: &[String]) -> bool {
+    fn is_accepted(self, networks: &[String], is_api_closed: bool) -> bool {
         let peer = self.peer.map(|peer| peer.to_canonical().to_string());
         let peer = peer.unwrap_or_default();
         let may = match networks {
-            [] => self.is_deploy_listener,
+            [] => self.is_deploy_listener || !is_api_closed,
             all => all.iter().any(|network| is_in(&peer, network) == Ok(true)),
         };
         if !may {
             tracing::warn!(
                 peer,
-                "a caller is not accepted as a deploy agent; see `agent_networks` in [deploy]"
+                listener = if self.is_deploy_listener {
+                    "deploy"
+                } else {
+                    "api"
+                },
+                "a caller gets no agent token and cannot send inspection data; if it is a deploy \
+                 agent, add its network to `agent_networks` in [deploy] and reload"
             );
         }
         may
@@ -71,8 +88,10 @@ mod tests {
                     peer: peer.parse().ok(),
                     is_deploy_listener,
                 };
-                assert_eq!(origin.may_be_agent(&networks), is_inside, "{peer}");
-                assert_eq!(origin.may_be_agent(&[]), is_deploy_listener, "{peer}");
+                assert_eq!(origin.is_accepted(&networks, true), is_inside, "{peer}");
+                assert_eq!(origin.is_accepted(&networks, false), is_inside, "{peer}");
+                assert_eq!(origin.is_accepted(&[], true), is_deploy_listener, "{peer}");
+                assert!(origin.is_accepted(&[], false), "{peer}");
             }
         }
     }

@@ -79,9 +79,7 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
     let node = find(&cluster, uuid, &macs).ok_or_else(nobody)?;
     let token = Ramdisk::of(&node)
         .and_then(|ramdisk| ramdisk.token_to_give(&node).map(str::to_owned))
-        .filter(|_| {
-            call.version.has(TOKENS) && origin.may_be_agent(&cluster.options().agent_networks)
-        });
+        .filter(|_| call.version.has(TOKENS) && origin.may_be_agent(&cluster));
     if token.is_some() {
         // Whoever asks second gets none, at whatever conductor.
         let id = node.id;
@@ -199,7 +197,7 @@ pub(crate) async fn continue_inspection(
     call: Call,
 ) -> Result<Reply, ApiError> {
     call.query.only(&["node_uuid"])?;
-    if !origin.may_be_agent(&cluster.options().agent_networks) {
+    if !origin.may_be_agent(&cluster) {
         return Err(nobody());
     }
     cluster.fresh().await?;

@@ -1,6 +1,8 @@
 //! The calls of deploy agents.
 
+use crate::policies::{ADMIN, ask, ruled_with};
 use crate::world::World;
+use axum::http::Method;
 use baton_api::DeployListener;
 use baton_model::command::{Command, NodeChange};
 use baton_model::ids::NodeId;
@@ -26,13 +28,15 @@ async fn an_agent_is_told_only_what_baton_decides() {
 
 #[tokio::test]
 async fn a_lookup_shows_no_secret_and_gives_the_token_once_at_the_listener_for_machines() {
-    let world = World::with(|options| options.restrict_lookup = false);
+    let world = ruled_with("{}", |options| options.restrict_lookup = false).await;
+    world.cluster.apply(Command::RaiseLevel(3));
     let node = json!({
         "driver": "ipmi", "boot_interface": "ipxe",
         "properties": {"root_device": {"name": "/dev/sdb"}, "inject_files": ["of-blue"]},
         "instance_info": {"image_source": "http://h/of-blue", "image_checksum": "of-blue", "capabilities": {"disk_label": "gpt"}},
     });
-    let made = world.post("/v1/nodes", node).await.expect(201).json();
+    let made = ask(&world, ADMIN, Method::POST, "/v1/nodes", node).await;
+    let made = made.expect(201).json();
     let id = made["uuid"].as_str().expect("a text");
     let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}, "clean_steps": [{"args": {"value": "of-blue"}}]}"#;
     let boot = NodeChange::InternalInfo(Json::parse(boot).expect("an object"));
@@ -65,15 +69,52 @@ async fn a_lookup_shows_no_secret_and_gives_the_token_once_at_the_listener_for_m
 }
 
 #[tokio::test]
-async fn the_port_of_the_api_takes_no_inspection_data() {
-    let world = World::with(|options| options.discovery_driver = Some("ipmi".into()));
+async fn the_port_of_the_api_takes_no_inspection_data_where_projects_reach_it() {
+    let world = ruled_with("{}", |options| {
+        options.discovery_driver = Some("ipmi".into())
+    })
+    .await;
+    world.cluster.apply(Command::RaiseLevel(3));
     let data = json!({"inventory": {"interfaces": [{"name": "eth0", "mac_address": "52:54:00:00:00:01"}], "memory": {"physical_mb": 4096}}});
     let path = "/v1/continue_inspection";
     world.post(path, data.clone()).await.expect(404);
     let request = Request::post(path)
         .extension(DeployListener)
         .body(Full::new(Bytes::from(data.to_string())));
-    world.cluster.apply(Command::RaiseLevel(2));
     let response = world.api.handle(request.expect("a valid request")).await;
     assert_eq!(response.status(), 200);
+}
+
+#[tokio::test]
+async fn agents_can_call_the_port_of_the_api_without_keystone_and_during_an_upgrade() {
+    let change = |options: &mut baton_api::ApiOptions| {
+        options.restrict_lookup = false;
+        options.discovery_driver = Some("ipmi".into());
+    };
+    for (world, level) in [
+        (World::with(change), 3),
+        (ruled_with("{}", change).await, 2),
+    ] {
+        world.cluster.apply(Command::RaiseLevel(level));
+        let data = json!({"inventory": {"interfaces": [{"name": "eth0", "mac_address": "52:54:00:00:00:01"}], "memory": {"physical_mb": 4096}}});
+        world
+            .post("/v1/continue_inspection", data)
+            .await
+            .expect(200);
+
+        let node = json!({"driver": "ipmi", "boot_interface": "ipxe"});
+        let made = ask(&world, ADMIN, Method::POST, "/v1/nodes", node).await;
+        let made = made.expect(201).json();
+        let id = made["uuid"].as_str().expect("a text");
+        let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}}"#;
+        let boot = NodeChange::InternalInfo(Json::parse(boot).expect("an object"));
+        world
+            .cluster
+            .act(NodeId(id.parse().expect("a uuid")), vec![boot]);
+        let found = world.get(&format!("/v1/lookup?node_uuid={id}")).await;
+        assert_eq!(
+            found.expect(200).json()["config"]["agent_token"],
+            "of-the-agent"
+        );
+    }
 }

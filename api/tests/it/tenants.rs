@@ -9,12 +9,13 @@ use crate::world::{Answer, World};
 use axum::http::Method;
 use baton_model::authority::authors;
 use baton_model::authority::cables::other_user;
-use baton_model::command::{Command, EditNode};
+use baton_model::command::{Command, EditNode, NodeChange};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::level::LEVEL;
 use baton_model::machine::Tenant;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::CleaningRunbooks;
 use baton_model::object::volume::targets;
@@ -101,6 +102,14 @@ impl Site {
         }
     }
 
+    /// Changes the provision state as the work of a conductor does.
+    fn advance(&self, node: &Machine, verbs: &[Verb]) {
+        let step = |&verb: &Verb| NodeChange::Provision { verb, target: None };
+        self.0
+            .cluster
+            .act(node.id, verbs.iter().map(step).collect());
+    }
+
     fn record(&self, node: &Machine) -> Arc<NodeRecord> {
         Arc::clone(self.0.cluster.state.read().node(node.id).expect("exists"))
     }
@@ -148,8 +157,12 @@ async fn a_value_has_the_authority_of_its_author_at_every_feature_level() {
         let shown = set(ADMIN, "instance_info", info).await;
         assert_eq!(authority(), [project("red"), project("red")]);
         assert!(shown.json().get("authors").is_none());
-        // The next owner gets nothing of the former one.
-        set(ADMIN, "owner", json!("green")).await;
+        // The next owner gets nothing of the former one, even if an older version leaves the image.
+        site.0.cluster.apply(Command::NodeEdit(EditNode {
+            node: node.id,
+            expect: None,
+            edits: vec![NodeEdit::Owner(Some("green".into()))],
+        }));
         assert_eq!(authority(), [Tenant::nobody(), Tenant::nobody()]);
     }
 }
@@ -452,4 +465,158 @@ async fn a_switch_port_belongs_to_the_node_that_is_in_use() {
         .await
         .expect(200);
     assert_eq!(user(&other), None);
+}
+
+const TO_AVAILABLE: [Verb; 4] = [Verb::Manage, Verb::Done, Verb::Provide, Verb::Done];
+
+#[tokio::test]
+async fn a_lease_that_ends_after_a_failure_leaves_nothing_to_the_next_project() {
+    use Verb::{Clean, Deploy, Done, Fail, Inspect, Manage};
+    for (verbs, is_reserved, stays) in [
+        (&[][..], false, false),
+        (&[Deploy, Fail], false, false),
+        (&[Deploy, Fail], true, false),
+        (&[Manage, Clean, Fail], false, false),
+        (&[Manage, Inspect, Fail], false, false),
+        (&[], true, true),
+        (&[Deploy, Done], false, true),
+    ] {
+        let site = Site::new().await;
+        let node = site.machine(1, "lessee", "blue").await;
+        site.advance(&node, &TO_AVAILABLE);
+        let set = async |who, path, value| site.set(who, &node.path, path, value).await.expect(200);
+        let vifs = format!("{}/vifs", node.path);
+        site.post(BLUE, &vifs, json!({"id": "blue-vif"}))
+            .await
+            .expect(204);
+        site.create(BLUE, "volume/targets", target(node.id, "blue-volume", 0))
+            .await;
+        let connector = json!({"node_uuid": node.id, "type": "iqn", "connector_id": "iqn.blue"});
+        site.create(BLUE, "volume/connectors", connector).await;
+        let info = json!({"image_source": "http://blue:secret@a.test/a", "configdrive": "blue"});
+        set(BLUE, "instance_info", info).await;
+        if is_reserved {
+            set(ADMIN, "instance_uuid", json!(node.id)).await;
+        }
+        if !verbs.is_empty() {
+            site.advance(&node, verbs);
+        }
+        set(ADMIN, "lessee", json!("red")).await;
+        let port = site.objects(node.id, Kind::Port).remove(0);
+        let left = [
+            port.body.as_str().contains("blue-vif"),
+            !site.objects(node.id, Kind::VolumeTarget).is_empty(),
+            !site.record(&node).instance_info.to_map().is_empty(),
+        ];
+        assert_eq!(left, [stays; 3], "{verbs:?} {is_reserved}");
+        let connectors = site.objects(node.id, Kind::VolumeConnector);
+        assert_eq!(
+            connectors.len(),
+            usize::from(verbs.contains(&Done)),
+            "{verbs:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_next_project_gets_the_image_of_the_operator_but_no_config_drive() {
+    for (author, expected) in [
+        (ADMIN, json!({"image_source": "a", "root_gb": 2})),
+        (BLUE, json!({"root_gb": 2})),
+    ] {
+        let site = Site::new().await;
+        let node = site.machine(1, "lessee", "blue").await;
+        for (who, path) in [
+            (author, "instance_info/image_source"),
+            (BLUE, "instance_info/configdrive"),
+        ] {
+            site.set(who, &node.path, path, json!("a"))
+                .await
+                .expect(200);
+        }
+        let patch = json!([
+            {"op": "add", "path": "/lessee", "value": "red"},
+            {"op": "add", "path": "/instance_info/root_gb", "value": 2},
+        ]);
+        let path = format!("/v1/{}", node.path);
+        let shown = ask(&site.0, ADMIN, Method::PATCH, &path, patch).await;
+        assert_eq!(shown.expect(200).json()["instance_info"], expected);
+    }
+}
+
+#[tokio::test]
+async fn maintenance_can_be_set_during_the_cleaning_after_an_instance() {
+    let site = Site::new().await;
+    let node = site.machine(1, "lessee", "blue").await;
+    site.advance(&node, &TO_AVAILABLE);
+    site.set(BLUE, &node.path, "instance_info/image_source", json!("a"))
+        .await
+        .expect(200);
+    site.advance(
+        &node,
+        &[Verb::Deploy, Verb::Done, Verb::Delete, Verb::Clean],
+    );
+    site.0
+        .cluster
+        .act(node.id, vec![NodeChange::ForgetInstance]);
+    site.set(ADMIN, &node.path, "maintenance", json!(true))
+        .await
+        .expect(200);
+    assert!(site.record(&node).maintenance);
+}
+
+#[tokio::test]
+async fn a_lessee_inserts_media_only_where_an_undeployment_will_eject_them() {
+    let site = Site::new().await;
+    let node = site.machine(1, "lessee", "blue").await;
+    site.set(ADMIN, &node.path, "owner", json!("red"))
+        .await
+        .expect(200);
+    site.advance(&node, &TO_AVAILABLE);
+    let path = format!("{}/vmedia", node.path);
+    let medium = json!({"device_type": "cdrom", "image_url": "http://a.test/a.iso"});
+    for (who, status) in [(BLUE, 409), (RED, 204), (ADMIN, 204)] {
+        site.post(who, &path, medium.clone()).await.expect(status);
+    }
+    site.advance(&node, &[Verb::Deploy, Verb::Done]);
+    site.post(BLUE, &path, medium).await.expect(204);
+}
+
+#[tokio::test]
+async fn switch_info_distinguishes_switches_with_a_placeholder_as_id() {
+    let site = Site::new().await;
+    let running = site.machine(1, "lessee", "blue").await;
+    let other = site.machine(2, "owner", "red").await;
+    site.advance(&running, &TO_AVAILABLE);
+    let (zeros, any) = ("00:00:00:00:00:00", "00:53:00:00:00:01");
+    let connect = async |node: &Machine, id: &str, name: Option<&str>| {
+        let mut link = json!({"switch_id": id, "port_id": "Ethernet1"});
+        if let Some(name) = name {
+            link["switch_info"] = name.into();
+        }
+        site.set(ADMIN, &node.port, "local_link_connection", link)
+            .await
+            .expect(200);
+    };
+    site.advance(&running, &[Verb::Deploy, Verb::Done]);
+    site.set(ADMIN, &running.path, "maintenance", json!(true))
+        .await
+        .expect(200);
+    for (id, name, is_same) in [
+        (zeros, Some("leaf1"), true),
+        (zeros, Some("leaf2"), false),
+        (zeros, None, false),
+        (any, Some("Leaf1"), true),
+        (any, Some("leaf2"), false),
+        (any, None, true),
+    ] {
+        connect(&running, id, Some("leaf1")).await;
+        connect(&other, id, name).await;
+        let (record, port) = (
+            site.record(&other),
+            site.objects(other.id, Kind::Port).remove(0),
+        );
+        let user = other_user(&site.0.cluster.state.read(), &record, &port);
+        assert_eq!(user, is_same.then_some(running.id), "{id} {name:?}");
+    }
 }

@@ -43,7 +43,7 @@ section! {
     /// URL under which machines and their BMCs reach `listen`. Unset: `http://` and `listen`.
     http_url: Option<String> = Nothing;
     /// The networks in which machines run the deploy agent. Only callers from there get an agent's token or can send inspection
-    /// data, at `listen` and at the port of the API. Empty: all callers at `listen`, and none at the API.
+    /// data, at `listen` and at the port of the API. Empty: all callers, but with Keystone none at the API.
     agent_networks: Vec<Subnet> = [], ours, live;
     /// Follow redirects of image servers to other hosts with private addresses. Only set this if you trust all servers that users
     /// take images from: they could make baton request any address of your network.

@@ -134,3 +134,20 @@ fn the_variables_own_debug_shows_names_only() {
     let env: Environment = env(&[("BATON__NOVA__PASSWORD", "hunter2")]);
     assert_eq!(format!("{env:?}"), "{\"BATON__NOVA__PASSWORD\"}");
 }
+
+#[test]
+fn keystone_without_networks_of_agents_is_a_warning() {
+    let warnings = |networks: &str| {
+        let text = format!(
+            "[DEFAULT]\nauth_strategy = \"keystone\"\n[keystone_authtoken]\nauth_url = \"https://keystone.example\"\n\
+             [deploy]\nlisten = \"127.0.0.1:1\"\nagent_networks = [{networks}]\n"
+        );
+        parse(&text).expect("valid").warnings()
+    };
+    let open = warnings("");
+    assert!(
+        open.len() == 1 && open[0].ends_with("set `deploy.agent_networks`"),
+        "{open:?}"
+    );
+    assert_eq!(warnings("\"10.0.0.0/24\""), Vec::<String>::new());
+}

@@ -5,7 +5,6 @@ use crate::agent::{Agent, Command, CommandFailure, CommandReport, CommandState, 
 use crate::image::ImageWish;
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
-use baton_model::authority::authors;
 use baton_model::json::Json;
 use baton_model::machine::{AgentFailure, AgentSteps, Answer, BootMode, Flow};
 use baton_model::node::boot::wanted_mode;
@@ -308,10 +307,7 @@ impl Inner {
         }
         if has_software_raid(node)
             && let ImageWish::Glance(image, _) = self.wish(node)?
-            && let Ok(found) = self
-                .images
-                .find_in_glance(&image, &authors::of_image(node))
-                .await
+            && let Ok(found) = self.images.find_for_node(&image, node).await
             && let Some(root) = found.root
         {
             return Ok(root);

@@ -183,7 +183,7 @@ impl Glance {
         }
         usable.pop().ok_or_else(|| {
             let reason = "no active image has this name among the public ones and those of the project that has set \
-                          image_source; check the name, or use the id";
+                          image_source (for an operator: of the owner and the lessee); check the name, or use the id";
             refuse(reason.to_owned())
         })
     }

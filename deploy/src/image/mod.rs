@@ -229,7 +229,7 @@ impl Images {
         match wish {
             ImageWish::Described(spec) => Ok((self.web.clone(), spec.clone())),
             ImageWish::Glance(image, image_type) => {
-                let found = self.find_in_glance(image, &authors::of_image(node)).await?;
+                let found = self.find_for_node(image, node).await?;
                 let image_type = image_type.unwrap_or(found.spec.image_type);
                 Ok((
                     found.web,
@@ -264,8 +264,21 @@ impl Images {
         }
     }
 
+    /// What Glance knows of the image that a node names.
+    pub(crate) async fn find_for_node(
+        &self,
+        image: &GlanceImage,
+        node: &NodeRecord,
+    ) -> Result<glance::Found, ImageError> {
+        let tenant = match image {
+            GlanceImage::Id(_) => authors::of_image(node),
+            GlanceImage::Name(_) => authors::of_image_name(node),
+        };
+        self.find_in_glance(image, &tenant).await
+    }
+
     /// What Glance knows of an image.
-    pub(crate) async fn find_in_glance(
+    async fn find_in_glance(
         &self,
         image: &GlanceImage,
         tenant: &Tenant,

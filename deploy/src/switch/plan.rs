@@ -31,7 +31,19 @@ impl Machine {
     pub(crate) fn of(state: &ClusterState, node: &NodeRecord) -> Self {
         let ports = state.objects().of_node(node.id, Kind::Port, None);
         // The clean-up after a refused deployment must not take the other machine out of its VLAN.
-        let ports = ports.filter(|port| other_user(state, node, port).is_none());
+        let ports = ports.filter(|port| {
+            let Some(other) = other_user(state, node, port) else {
+                return true;
+            };
+            tracing::warn!(
+                node = %node.id,
+                port = %port.id,
+                %other,
+                "a switch port keeps its VLANs because another node in use names it too; correct \
+                 local_link_connection of one of them"
+            );
+            false
+        });
         Self {
             state: node.provision_state,
             driver_info: node.driver_info.to_map().into(),

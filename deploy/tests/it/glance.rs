@@ -7,9 +7,12 @@ use super::served;
 use baton_deploy::boot::{BootFile, RamdiskFiles};
 use baton_deploy::image::{Glance, ImageError};
 use baton_deploy::serve::{Files, Item};
+use baton_model::authority::attribute;
+use baton_model::command::Command;
 use baton_model::port::BoxFuture;
 use baton_model::port::service::{Access, NoAccess, Service};
 use baton_model::secret::Secret;
+use baton_model::state::ClusterState;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha512};
 use std::sync::Arc;
@@ -252,4 +255,34 @@ async fn a_full_page_of_a_strangers_images_does_not_hide_a_public_one() {
     let (_server, rig) = with_pages(record(), pages).await;
     let image = rig.prepare(json!({ "image_source": "debian" })).await;
     assert_eq!(image.unwrap().sha256(), sha256(&disk()));
+}
+
+#[tokio::test]
+async fn an_operator_names_a_private_image_of_the_owner_and_a_lessee_does_not() {
+    let mut private = record();
+    private["visibility"] = "private".into();
+    for (author, owner, may) in [
+        (None, THEIRS, true),
+        (None, "5555", false),
+        (Some(FRIENDS), THEIRS, false),
+    ] {
+        let page = Box::new(Page::File(
+            json!({ "images": [private] }).to_string().into(),
+        ));
+        let pages = [("/v2/images", Page::Guarded("new", page))];
+        let (_server, rig) = with_pages(private.clone(), pages).await;
+        let mut node = node(&json!({ "image_source": "debian" }));
+        (node.owner, node.lessee) = (Some(owner.into()), Some(FRIENDS.into()));
+        let mut command = Command::NodeCreate(Box::new(node));
+        assert!(attribute(&ClusterState::default(), &mut command, author).is_empty());
+        let Command::NodeCreate(node) = command else {
+            panic!("another command");
+        };
+        let image = rig.images.prepare(&node).await;
+        if may {
+            assert_eq!(image.unwrap().sha256(), sha256(&disk()));
+        } else {
+            refused(image, "no active image");
+        }
+    }
 }

@@ -1,13 +1,13 @@
 //! The part of `apply` that makes, changes and deletes objects.
 
 use super::Entry;
+use crate::authority::handover;
 use crate::command::{PortEdit, Refusal, Reply};
 use crate::ids::{Epoch, NodeId, Revision};
 use crate::inspection::report;
 use crate::json::Json;
 use crate::machine::FoundPort;
 use crate::node::edit::Refused;
-use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::object::allocation::{self, Allocate};
 use crate::object::rules::{check_create, check_delete, check_replace};
@@ -308,12 +308,11 @@ impl Entry<'_> {
     /// If the edit to `new` takes the node from its owner or lessee, removes what would connect the
     /// next project to their networks and volumes. An instance keeps its VIFs and volumes.
     pub(super) fn forget_former_project(&mut self, new: &NodeRecord) {
-        let has_left =
-            |old: &Option<Box<str>>| old.is_some() && ![&new.owner, &new.lessee].contains(&old);
         let old = self.state.node(new.id);
-        if !old.is_some_and(|old| has_left(&old.owner) || has_left(&old.lessee)) {
+        let Some(old) = old.filter(|old| handover::loses_project(old, new)) else {
             return;
-        }
+        };
+        let ends_use = handover::ends_use(old, new);
         let ports = self.state.objects().of_node(new.id, Kind::Port, None);
         for port in ports.cloned().collect::<Vec<_>>() {
             let mut body = port.body.to_map();
@@ -322,11 +321,7 @@ impl Entry<'_> {
                 self.put_body(port, &body);
             }
         }
-        let is_free = matches!(
-            new.provision_state,
-            ProvisionState::Enroll | ProvisionState::Manageable | ProvisionState::Available
-        );
-        if is_free && new.instance_uuid.is_none() {
+        if ends_use {
             self.forget_vifs(new.id);
             self.forget_volumes(new.id);
         }

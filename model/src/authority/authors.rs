@@ -46,6 +46,15 @@ const MACHINE_KEYS: [&str; 6] = [
 /// The key of a registry's login, in `instance_info` and in `driver_info`.
 const PULL_SECRET: &str = "image_pull_secret";
 
+/// Keys of `instance_info` that decide what the instance boots, or that can contain a login.
+const INSTANCE_KEYS: [&str; 5] = [
+    "image_source",
+    "image_checksum",
+    "boot_iso",
+    "kernel_append_params",
+    PULL_SECRET,
+];
+
 /// The values whose authors are stored, by their paths.
 pub(super) type Values = BTreeMap<String, Value>;
 
@@ -61,8 +70,11 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
     let others = ["cleaning_runbook", PULL_SECRET];
     let keys = [&NETWORK_KEYS[..], &MACHINE_KEYS, &others].concat();
     let mut all = values_in("driver_info", &node.driver_info, &keys);
-    let keys = ["image_source", PULL_SECRET];
-    all.extend(values_in("instance_info", &node.instance_info, &keys));
+    all.extend(values_in(
+        "instance_info",
+        &node.instance_info,
+        &INSTANCE_KEYS,
+    ));
     all.insert("driver".to_owned(), json!(node.driver));
     all
 }
@@ -180,6 +192,24 @@ fn author_in(node: &NodeRecord, path: &str) -> Option<Author> {
 #[must_use]
 pub fn of_image(node: &NodeRecord) -> Tenant {
     author_in(node, IMAGE).map_or_else(|| tenant_without_author(node), |by| tenant(node, &by))
+}
+
+/// Among whose images a name in `instance_info/image_source` is looked up. A name is not unique, so
+/// an operator's means an image of the owner or the lessee, and not that of any project.
+#[must_use]
+pub fn of_image_name(node: &NodeRecord) -> Tenant {
+    let tenant = of_image(node);
+    if tenant.0.is_empty() {
+        tenant_without_author(node)
+    } else {
+        tenant
+    }
+}
+
+/// The projects that have written one of [`INSTANCE_KEYS`].
+pub(super) fn of_instance_info(node: &NodeRecord) -> impl Iterator<Item = Box<str>> {
+    let author = |key: &str| author_in(node, &format!("instance_info/{key}"))?.project;
+    INSTANCE_KEYS.map(author).into_iter().flatten()
 }
 
 /// For whom the network or runbook under this key of `driver_info` is used.

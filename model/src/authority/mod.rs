@@ -10,6 +10,7 @@
 
 pub mod authors;
 pub mod cables;
+pub(crate) mod handover;
 pub mod reserved;
 
 use crate::command::Command;
@@ -56,6 +57,7 @@ fn objects<'a, 'b>(
 
 /// Notes `caller` as the author of what a command sets, and returns what it sets that is reserved
 /// for operators. `caller` is a project, or `None` for a caller who may change all nodes.
+/// An edit that takes a node from a project also gets the removal of its `instance_info`.
 ///
 /// The command must be refused if its record is no longer the one in `state`.
 #[must_use]
@@ -64,12 +66,20 @@ pub fn attribute(
     command: &mut Command,
     caller: Option<&str>,
 ) -> Vec<Reserved> {
-    if let Some((old, new)) = nodes(state, command) {
+    if let Some((old, mut new)) = nodes(state, command) {
+        if let Command::NodeEdit(edit) = command
+            && let Some(forget) = old.and_then(|old| handover::forget_instance_info(old, &new))
+        {
+            forget.clone().apply(&mut new);
+            edit.edits.push(forget);
+        }
         let stored = Authors::of_node(&new);
         let before = old.map(node_values).unwrap_or_default();
-        let authors = stored.after(&before, &node_values(&new), caller);
+        let after = node_values(&new);
+        let authors = stored.after(&before, &after, caller);
         match command {
-            _ if authors == stored => {}
+            // Outdated authors stay: removing them would get an edit of a flag refused during work.
+            _ if before == after || authors == stored => {}
             Command::NodeCreate(record) => authors.into_edit().apply(record),
             Command::NodeEdit(edit) => edit.edits.push(authors.into_edit()),
             _ => {}

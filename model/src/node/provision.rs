@@ -387,6 +387,27 @@ impl ProvisionState {
         )
     }
 
+    /// Whether the machine runs no instance, and is not being deployed, adopted or undeployed.
+    #[must_use]
+    pub const fn is_vacant(self) -> bool {
+        matches!(
+            self,
+            Enroll
+                | Verifying
+                | Manageable
+                | Available
+                | Inspecting
+                | InspectWait
+                | InspectFailed
+                | Cleaning
+                | CleanWait
+                | CleanFailed
+                | CleanHold
+                | DeployFailed
+                | Error
+        )
+    }
+
     /// States in which the last work failed.
     #[must_use]
     pub const fn is_failed(self) -> bool {

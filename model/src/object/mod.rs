@@ -179,7 +179,8 @@ impl Object {
         keys
     }
 
-    /// The switch port that a port names, however the id of the switch is written.
+    /// The switch port that a port names, however the id of the switch is written. An id of zeros
+    /// names no switch.
     fn cable(&self) -> Option<Box<str>> {
         // To look for the key is much faster than to read the body.
         if self.kind != Kind::Port || !self.body.as_str().contains("\"switch_id\"") {
@@ -187,8 +188,20 @@ impl Object {
         }
         let link = self.body.to_map().remove("local_link_connection")?;
         let switch = link["switch_id"].as_str()?.replace([':', '-', '.'], "");
+        let switch = if switch.bytes().all(|digit| digit == b'0') {
+            self.switch_name()?
+        } else {
+            switch
+        };
         let cable = format!("{switch}/{}", link["port_id"].as_str()?);
         (link["network_type"] != "unmanaged").then(|| cable.to_ascii_lowercase().into())
+    }
+
+    /// `switch_info` of a port, in lower case.
+    fn switch_name(&self) -> Option<String> {
+        let link = self.body.to_map().remove("local_link_connection")?;
+        let name = link["switch_info"].as_str().filter(|name| !name.is_empty());
+        name.map(str::to_ascii_lowercase)
     }
 
     fn body_key(&self, body: &Map<String, Value>) -> Option<Key> {

@@ -38,12 +38,20 @@ impl Objects {
         self.holder(kind, &super::Key::Address(address.into()))
     }
 
-    /// The ports that name the same switch port as this one, itself included.
+    /// The ports that name the same switch port as this one, itself included. Any `switch_id` can be
+    /// a placeholder, so ports with different `switch_info` are at different switches.
     pub(crate) fn with_same_cable(&self, port: &Object) -> impl Iterator<Item = &Arc<Object>> {
         let range = |cable: Box<str>| (cable.clone(), Uuid::nil())..=(cable, Uuid::max());
         let found = port.cable().map(|cable| self.by_cable.range(range(cable)));
         let found = found.into_iter().flatten();
-        found.filter_map(|(_, id)| self.get(Kind::Port, *id))
+        let found = found.filter_map(|(_, id)| self.get(Kind::Port, *id));
+        let name = port.switch_name();
+        found.filter(move |other| {
+            name.is_none()
+                || other
+                    .switch_name()
+                    .is_none_or(|other| name.as_ref() == Some(&other))
+        })
     }
 
     /// Objects of a kind, history excepted, in creation order, after the one with serial `after`.

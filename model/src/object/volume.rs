@@ -6,7 +6,6 @@ use crate::hardware::Provided;
 use crate::ids::NodeId;
 use crate::json::Json;
 use crate::machine::Tenant;
-use crate::node::provision::ProvisionState;
 use crate::node::ramdisk::boots_from_volume;
 use crate::node::record::NodeRecord;
 use crate::secret::Secret;
@@ -85,17 +84,9 @@ pub fn connector(state: &ClusterState, node: NodeId) -> Map<String, Value> {
 /// The volume connectors that go with this change of a node: those of projects that are neither its owner nor its lessee any
 /// more. The next tenant's volumes would be exported to them. An instance keeps them until it is undeployed.
 pub(crate) fn former_connectors(state: &ClusterState, new: &NodeRecord) -> Vec<Uuid> {
-    use ProvisionState::{Available, Deleting, Enroll, Error, Manageable};
-    let is_free = |node: &NodeRecord| {
-        matches!(
-            node.provision_state,
-            Enroll | Manageable | Available | Error
-        )
-    };
-    let has_no_instance = state.node(new.id).is_some_and(|old| {
-        is_free(old) || old.provision_state == Deleting && new.provision_state != Deleting
-    });
-    if state.level() < 3 || !has_no_instance && !is_free(new) {
+    let is_vacant = |node: &NodeRecord| node.provision_state.is_vacant();
+    let was_vacant = state.node(new.id).is_some_and(|old| is_vacant(old));
+    if state.level() < 3 || !was_vacant && !is_vacant(new) {
         return Vec::new();
     }
     let all = state.objects().of_node(new.id, Kind::VolumeConnector, None);

@@ -8,6 +8,7 @@ use crate::http::reply::Reply;
 use baton_model::machine::{self, Answer, BmcCommand};
 use baton_model::mask::MASK;
 use baton_model::node::boot::unsupported;
+use baton_model::node::record::NodeRecord;
 use baton_model::url::Url;
 use serde_json::Value;
 
@@ -22,9 +23,25 @@ fn check(device: &str) -> Result<(), ApiError> {
     }
 }
 
+/// Only an undeployment ejects all media, so a lessee's medium in a machine without an instance
+/// would stay for the next project.
+fn check_insert(call: &Call, node: &NodeRecord) -> Result<(), ApiError> {
+    let project = call.access.project()?;
+    if project.is_none() || project == node.owner.as_deref() || node.provision_state.is_deployed() {
+        return Ok(());
+    }
+    Err(ApiError::conflict(format!(
+        "A lessee can attach virtual media to node {} only while it is deployed, not in state \"{}\".",
+        node.id, node.provision_state
+    )))
+}
+
 /// Has the BMC change what is in its virtual CD drive.
 async fn change(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<Reply, ApiError> {
     let node = cluster.node(call).await?;
+    if matches!(command, BmcCommand::InsertMedia(_)) {
+        check_insert(call, &node)?;
+    }
     match &*node.interfaces.management {
         "fake" => {}
         "redfish" => drop(cluster.send(call, &node, command).await?),
