@@ -218,6 +218,32 @@ fn a_start_tells_what_a_check_of_the_configuration_would() {
     );
 }
 
+#[test]
+fn a_bulk_action_has_a_line_in_the_audit_log_for_each_node() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut one = conductor(dir.path(), 1);
+    let log = dir.path().join("audit.log");
+    let text = std::fs::read_to_string(one.config()).expect("readable");
+    let text = format!("{text}audit_file = \"{}\"\n", log.display());
+    std::fs::write(one.config(), text).expect("writable");
+    one.cluster_ok(&["init"]);
+    one.start();
+    for name in ["n1", "n2"] {
+        eventually("the node", || one.enroll(name).then_some(()));
+    }
+    // Without a terminal it does not ask, as scripts expect.
+    let output = std::process::Command::new(crate::support::BATON)
+        .args(["power", "on", "n[1-2]", "--config"])
+        .arg(one.config())
+        .output()
+        .expect("baton runs");
+    assert!(output.status.success(), "{output:?}");
+    let lines = std::fs::read_to_string(log).expect("a log");
+    assert_eq!(lines.matches("/admin/v1/bulk/on").count(), 1, "{lines}");
+    assert_eq!(lines.matches("/states/power").count(), 2, "{lines}");
+    one.stop();
+}
+
 /// Nobody but the owner may read a file, or anything below a directory.
 fn assert_private(path: &Path) {
     let metadata = std::fs::metadata(path).expect("it is there");

@@ -2,6 +2,7 @@
 
 use crate::admin::{admin, ask, get};
 use crate::auth::{basic, users};
+use crate::policies;
 use crate::world::World;
 use axum::body::Bytes;
 use axum::http::{Method, Request, StatusCode};
@@ -184,7 +185,7 @@ async fn an_emergency_reaches_all_machines_but_those_that_it_would_damage() {
     world.patch("/v1/nodes/n4", flag).await.expect(200);
     let output = baton(&world, "power off n[1-5] --emergency --yes").await;
     for part in [
-        "n3: firmware",
+        "n3: a firmware update",
         "n4: disable_power_off",
         "3 of 5",
         "error: 2 of 5",
@@ -228,6 +229,35 @@ async fn an_action_needs_the_credentials_that_a_single_request_needs() {
     assert!(world.owner.asked.lock().expect("fine").is_empty());
     let (status, body) = post(&world, "on", Some("me:secret"), all).await;
     assert!(status == 200 && body.contains(r#""done":1"#), "{body}");
+}
+
+#[tokio::test]
+async fn an_emergency_breaks_no_lock_for_a_caller_who_may_not_switch_the_machine() {
+    let world = policies::ruled_with("{}", |_| {}).await;
+    let node = json!({"driver": "fake-hardware"});
+    let created = policies::ask(
+        &world,
+        "admin,member,reader",
+        Method::POST,
+        "/v1/nodes",
+        node,
+    )
+    .await;
+    let id = created.expect(201).json()["uuid"].take();
+    let id = NodeId(id.as_str().expect("a text").parse().expect("a UUID"));
+    world.cluster.lock(id);
+    for (name, value, stays_locked) in [
+        ("x-auth-token", "reader", true),
+        ("x-auth-token", "member,reader", false),
+    ] {
+        let request = Request::post("/admin/v1/bulk/emergency-off").header(name, value);
+        let request = request.body(Full::new(Bytes::from_static(br#"{"select": "*"}"#)));
+        let response =
+            answer_operator(&admin(&world), &world.api, false, request.expect("valid")).await;
+        response.into_body().collect().await.expect("complete");
+        let state = world.cluster.state.read();
+        assert_eq!(state.node(id).expect("exists").is_locked(), stays_locked);
+    }
 }
 
 #[tokio::test]

@@ -63,7 +63,7 @@ fn obstacle(node: &NodeRecord) -> Option<&'static str> {
     if node.disable_power_off {
         Some("disable_power_off is set: its BMC may not be able to switch it on again")
     } else if may_write_firmware(node) {
-        Some("firmware may be being written, or RAID volumes changed: a power-off can destroy it")
+        Some("a firmware update or RAID job may be running: a power-off can damage the machine")
     } else {
         None
     }
@@ -79,7 +79,9 @@ fn is_in_the_way(node: &NodeRecord) -> bool {
 /// If the work cannot be ended, the power request is refused and says why.
 async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), String> {
     // Decided for the revision that is broken: a firmware job may begin at any moment.
-    let may_break = |node: &NodeRecord| obstacle(node).is_none() && is_in_the_way(node);
+    let may_break = |node: &NodeRecord| {
+        is_in_the_way(node) && obstacle(node).is_none() && api.may_switch(&admin.ports.policy, node)
+    };
     drop(break_current(admin, id, REASON, may_break).await);
     let Some(node) = admin.ports.state.read().node(id).cloned() else {
         return Ok(());

@@ -3,13 +3,16 @@
 
 use crate::audit::AuditLog;
 use crate::client::error_text;
-use crate::cluster::Paced;
+use crate::cluster::{Paced, whose};
+use crate::http::identity::Identity;
+use crate::http::policy::{Access, Policy};
 use crate::http::service::PublicApi;
 use crate::http::version;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, Request, StatusCode, header};
 use axum::response::Response;
 use baton_model::ids::NodeId;
+use baton_model::node::record::NodeRecord;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use serde_json::Value;
@@ -67,10 +70,12 @@ impl Forwarder {
         response
     }
 
-    /// The response that asks for credentials, if the caller has no valid ones.
-    pub(super) async fn challenge(&self) -> Option<Response> {
-        let response = self.respond(Method::GET, "/v1/drivers", &Value::Null).await;
-        Some(response).filter(|response| response.status() == StatusCode::UNAUTHORIZED)
+    /// Whether the caller is known, and may change the power state of this node.
+    pub(super) fn may_switch(&self, policy: &Policy, node: &NodeRecord) -> bool {
+        let action = "baremetal:node:set_power_state";
+        let identity = self.head.extensions.get::<Identity>();
+        let access = identity.and_then(|identity| Access::new(policy, identity, action).ok());
+        access.is_some_and(|access| access.check(|| whose(node)).is_ok())
     }
 
     /// Sends a request to a path below a node.

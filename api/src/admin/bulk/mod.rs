@@ -246,9 +246,6 @@ pub(super) async fn run(
     let action = Action::parse(&action)?;
     let unavailable = |text| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text);
     let Extension(api) = api.ok_or_else(|| unavailable("This endpoint has no Bare Metal API."))?;
-    if let Some(unauthorized) = api.challenge().await {
-        return Ok(unauthorized);
-    }
     let plan = Plan::new(&admin, action, &request.select)?;
     if request
         .digest

@@ -59,6 +59,11 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
     let rotated = json!({"machines": "1,2", "username": "admin", "password": "rotated"});
     must(&machines, Method::PUT, "/v1/faults", silent).await?;
     must(&machines, Method::PUT, "/v1/credentials", rotated).await?;
+    // A session outlasts its password.
+    for number in [1, 2] {
+        let path = format!("/v1/machines/{number}/sessions");
+        must(&machines, Method::DELETE, &path, Value::Null).await?;
+    }
     Ok(())
 }
 
