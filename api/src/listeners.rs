@@ -112,7 +112,7 @@ pub enum ListenError {
 
 /// Answers a request to the admin endpoint, which has the Bare Metal API too. `is_open`: everybody may use that anyway.
 ///
-/// Without a configured token, callers log in as at the API. Browsers are refused for the pages of others.
+/// With Keystone and without a configured token, callers log in as at the API. Browsers are refused for the pages of others.
 pub async fn answer_operator<B>(
     operators: &AdminApi,
     api: &PublicApi,
@@ -124,7 +124,7 @@ where
     B::Error: Into<axum::BoxError>,
 {
     let (mut parts, body) = request.into_parts();
-    if let Some(action) = operators.action(&parts).filter(|_| !is_open) {
+    if let Some(action) = operators.action(&parts).filter(|_| api.has_projects()) {
         match api.authorize(&parts, action).await {
             Ok(identity) => parts.extensions.insert(identity),
             Err(refused) => return refused.into_response(),

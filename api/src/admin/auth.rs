@@ -1,8 +1,8 @@
 //! Who may use the admin endpoint: whoever shows the token, as a bearer or as the password of HTTP Basic, which browsers
 //! and Prometheus know how to ask for and to send.
 //!
-//! Without a configured token the endpoint listens on loopback only, and is as open as the API: to
-//! every local process with `noauth`, otherwise to the API's operators ([`Gate::action`]). A backup
+//! Without a configured token the endpoint listens on loopback only, and is open to every local
+//! process, or with Keystone to the API's operators only ([`Gate::action`]). A backup
 //! holds the passwords of all BMCs, so it needs a token always. Web pages are kept out by the `Host`
 //! that browsers send.
 
@@ -69,7 +69,7 @@ impl Gate {
         }
     }
 
-    /// Where the API has logins: the action that the caller of this request must be allowed for all
+    /// With Keystone: the action that the caller of this request must be allowed for all
     /// nodes. `None` if [`Gate::check`] or the API decides, or the path shows nothing of any node.
     pub(super) fn action(&self, request: &Parts) -> Option<Action> {
         let path = request.uri.path();

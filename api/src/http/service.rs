@@ -82,6 +82,11 @@ impl PublicApi {
         self.0.metrics.register(registry);
     }
 
+    /// Whether callers may be users of projects, who are not trusted with the cluster.
+    pub(crate) fn has_projects(&self) -> bool {
+        matches!(self.0.auth, AuthStrategy::Keystone(_))
+    }
+
     /// The caller of a request, if the policy allows them `action` for all nodes.
     pub(crate) async fn authorize(
         &self,

@@ -785,6 +785,10 @@ async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
             status == 401
         );
     }
+    // Without projects, scripts on the conductor's host need no login for the admin API.
+    let request = Request::get("/admin/v1/fleet").body(Full::new(Bytes::new()));
+    let answer = answer_operator(&operators, &world.api, false, request.expect("valid")).await;
+    assert_eq!(answer.status(), 200);
 }
 
 #[tokio::test]
