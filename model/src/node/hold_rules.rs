@@ -10,7 +10,7 @@ use super::record::NodeRecord;
 /// Nova, Metal3 and allocations all pass over a node in maintenance.
 const RESTORE_MAINTENANCE: &str = "The power state of this free machine differs from the backup that \
     the cluster was restored from, so it may be in use. Check it. If it is free, run \
-    `baton corrections accept`; if not, adopt it first.";
+    `baton corrections accept NAME`; if not, adopt it first.";
 
 impl Held {
     /// The hold of a node that comes from a backup. It ends if the first read finds the same state.
@@ -105,7 +105,7 @@ pub(super) fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     };
     let text = format!(
         "Node {} may be in use: the cluster was restored from a backup, and {why}. An operator has \
-         to check it, and then run `baton corrections accept`.",
+         to check it, and then run `baton corrections accept NAME`.",
         node.id
     );
     Err(Refused::new(409, text))
