@@ -4,7 +4,7 @@
 use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
-use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder};
+use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder, is_authorized_by_api};
 use crate::audit::AuditLog;
 use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
@@ -124,7 +124,8 @@ where
     B::Error: Into<axum::BoxError>,
 {
     let (mut parts, body) = request.into_parts();
-    if let Some(action) = operators.action(&parts).filter(|_| api.has_projects()) {
+    let needs_login = api.has_projects() || !is_open && is_authorized_by_api(parts.uri.path());
+    if let Some(action) = operators.action(&parts).filter(|_| needs_login) {
         match api.authorize(&parts, action).await {
             Ok(identity) => parts.extensions.insert(identity),
             Err(refused) => return refused.into_response(),

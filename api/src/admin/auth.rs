@@ -69,7 +69,7 @@ impl Gate {
         }
     }
 
-    /// With Keystone: the action that the caller of this request must be allowed for all
+    /// Where a login is needed: the action that the caller of this request must be allowed for all
     /// nodes. `None` if [`Gate::check`] or the API decides, or the path shows nothing of any node.
     pub(super) fn action(&self, request: &Parts) -> Option<Action> {
         let path = request.uri.path();

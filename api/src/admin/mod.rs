@@ -36,7 +36,7 @@ mod trouble;
 mod watch;
 
 pub use auth::AdminToken;
-pub(crate) use bulk::Forwarder;
+pub(crate) use bulk::{Forwarder, is_authorized_by_api};
 pub use select::parse_duration;
 
 use self::fleet::each_node;

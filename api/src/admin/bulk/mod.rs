@@ -80,7 +80,7 @@ impl Action {
 }
 
 /// Whether the path is that of an action which the Bare Metal API authorizes for each node.
-pub(super) fn is_authorized_by_api(path: &str) -> bool {
+pub(crate) fn is_authorized_by_api(path: &str) -> bool {
     let action = path.strip_prefix("/admin/v1/bulk/").map(Action::parse);
     matches!(action, Some(Ok(action)) if !matches!(action, Action::Sync))
 }
