@@ -86,7 +86,14 @@ async fn bmc(operator: &Operator, path: &str, node: &Value) -> Found {
         .next()
         .unwrap_or("without an address");
     let asked = format!("{path}/management/boot_device");
-    match operator.get(&asked).await {
+    let response = operator.get(&asked).await;
+    let uuid = word(&node["uuid"]);
+    let details = operator.get(&format!("/admin/v1/nodes/{uuid}")).await;
+    let uses_previous = details.is_ok_and(|node| node["previous_password"]["in_use"] == true);
+    match response {
+        Ok(_) if uses_previous => Err(format!(
+            "BMC {address} refuses the password in driver_info; baton logs in with the previous one"
+        )),
         Ok(device) => Ok(format!(
             "BMC {address} accepts the login; the machine boots from {}",
             device["boot_device"]
