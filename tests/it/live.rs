@@ -30,6 +30,7 @@ fn with_another(base: &Config, spec: &Spec, file: &str) -> Config {
         "deploy.x:1",
         "none",
         "runbook",
+        "192.0.2.0/24",
     ];
     let configs = values.into_iter().filter_map(|value| {
         let variable = (spec.variable(), value.to_owned());
