@@ -2,7 +2,7 @@
 //! and Prometheus know how to ask for and to send.
 //!
 //! Without a configured token the endpoint listens on loopback only, and is open to every local
-//! process, or with Keystone to the API's operators only ([`Gate::action`]). A backup
+//! process. With Keystone, only the API's operators may change anything ([`Gate::action`]). A backup
 //! holds the passwords of all BMCs, so it needs a token always. Web pages are kept out by the `Host`
 //! that browsers send.
 
@@ -31,14 +31,6 @@ pub enum AdminToken {
 /// What is said of requests that need a token even if none is configured.
 pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the host of this conductor, with its configuration \
                                       and as the same user, or set `[admin] token`.";
-
-/// What needs no login besides the dashboard's files: the paths for monitoring.
-const PUBLIC_PATHS: [&str; 4] = [
-    "/",
-    "/metrics",
-    "/admin/v1/cluster",
-    "/admin/v1/openapi.json",
-];
 
 /// Compares what callers show with the token.
 pub(super) struct Gate(AdminToken);
@@ -70,11 +62,15 @@ impl Gate {
     }
 
     /// Where a login is needed: the action that the caller of this request must be allowed for all
-    /// nodes. `None` if [`Gate::check`] or the API decides, or the path shows nothing of any node.
+    /// nodes. `None` if [`Gate::check`] or the API decides, or the request only reads baton's view.
     pub(super) fn action(&self, request: &Parts) -> Option<Action> {
         let path = request.uri.path();
         let is_read = request.method.is_safe();
-        let is_public = is_read && (PUBLIC_PATHS.contains(&path) || path.starts_with("/page/"));
+        // Scripts for monitoring read without a login. What the BMC shows is not masked.
+        let is_public = is_read
+            && !request.headers.contains_key("x-auth-token")
+            && !path.ends_with("/redfish")
+            && !bulk::is_authorized_by_api(path);
         let has_token =
             matches!(self.0, AdminToken::Configured(_)) || self.is_shown(&request.headers);
         if is_public || has_token || !is_local(request) || path.starts_with("/v1") {

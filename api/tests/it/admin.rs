@@ -803,12 +803,18 @@ async fn with_keystone_the_admin_api_is_for_operators() {
         (keystone("admin,member,reader"), 200, 404, 401),
         (("authorization", "Bearer d4awn"), 200, 404, 200),
     ] {
+        // Only a caller who shows a token of Keystone is refused baton's own view.
+        let view = if read == 403 { read } else { 200 };
         for (method, path, expected) in [
-            ("GET", "/", 200),
-            ("GET", "/page/app.js", 200),
-            ("GET", "/metrics", 200),
-            ("GET", "/admin/v1/cluster", 200),
-            ("GET", "/admin/v1/fleet", read),
+            ("GET", "/", view),
+            ("GET", "/page/app.js", view),
+            ("GET", "/metrics", view),
+            ("GET", "/admin/v1/fleet", view),
+            (
+                "GET",
+                "/admin/v1/nodes/none/redfish?path=/redfish/v1",
+                if read == 200 { 404 } else { read },
+            ),
             ("DELETE", "/admin/v1/nodes/none/pin", change),
             ("GET", "/admin/v1/cluster/backup", backup),
             // 400 for the missing body, once the caller is let in.

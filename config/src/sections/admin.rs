@@ -16,7 +16,7 @@ section! {
     listen: SocketAddr = "127.0.0.1:6386", ours;
     /// Password that every request must contain, as `Authorization: Bearer` or as the HTTP Basic password of any user. Required
     /// if `listen` is not a loopback address. `baton cluster` reads it from here too; set `BATON__ADMIN__TOKEN` to keep it out of
-    /// the file. Unset: only backups need a token; with Keystone, callers log in. The conductor generates one
+    /// the file. Unset: only backups need a token; with Keystone, changes need a login. The conductor generates one
     /// and stores it in its data directory, where `baton` on the same machine finds it.
     token: Option<Secret<String>> = Nothing, ours;
     /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads a renewed file within
