@@ -146,7 +146,8 @@ with sync_playwright() as playwright:
     page.locator("#ask-yes").click()
     expect(page.locator("#view")).to_contain_text("not held", timeout=20000)
     page.goto(base + "/#/node/sim-00001")
-    expect(page.locator("dd", has_text=re.compile("^power on"))).to_be_visible(timeout=20000)
+    state = re.compile("^power on(?!; not corrected|, until its turn)")
+    expect(page.locator("dd", has_text=state)).to_be_visible(timeout=20000)
 
     # An emergency reaches the machine in maintenance too.
     page.goto(base + "/#/fleet?select=sim-0000[1-3]")
