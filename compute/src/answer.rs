@@ -1,8 +1,8 @@
-//! What an answer of the compute service means.
+//! Interprets the responses of the compute service.
 //!
-//! Events (`POST /os-server-external-events`, Nova 34.0.0 `server_external_events.py`): 200 when it took every event, 207
-//! when it did not, with a code for each; 400 for a body that breaks its schema, 413 for one that is too large, 403 for a
-//! caller that its policy does not allow.
+//! Events (`POST /os-server-external-events`, Nova 34.0.0 `server_external_events.py`): 200 if Nova
+//! accepted every event, otherwise 207 with a code for each; 400 for a body that violates the
+//! schema, 413 for one that is too large, 403 for a caller that the policy does not allow.
 
 use crate::http::HttpAnswer;
 use baton_model::node::power::PowerState;
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Words of a foreign answer that fit an error.
+/// Maximum number of characters of a service's message that are quoted in an error.
 const WORDS_MAX: usize = 200;
 /// `OS-EXT-STS:power_state` of Nova (`nova/compute/power_state.py`).
 const NOVA_RUNNING: u64 = 1;
@@ -29,7 +29,7 @@ struct Event {
     code: u16,
 }
 
-/// The results of a batch, in its order.
+/// Returns the result of each event, in the order of `batch`.
 pub(crate) fn events(
     batch: &[PowerUpdate],
     answer: &HttpAnswer,
@@ -44,7 +44,7 @@ pub(crate) fn events(
     };
     let parsed: Events = serde_json::from_slice(&answer.body)
         .map_err(|error| garbled(format!("a body that is no list of events: {error}")))?;
-    // A batch names each server once, so its results are found whatever their order.
+    // A batch contains each server once, so results can be matched by server in any order.
     let codes: BTreeMap<Uuid, u16> = parsed
         .events
         .into_iter()
@@ -72,7 +72,7 @@ struct Server {
     task_state: Option<String>,
 }
 
-/// What a `GET /servers/{id}` tells.
+/// Parses the response to `GET /servers/{id}`.
 pub(crate) fn server(answer: &HttpAnswer) -> Result<ServerPower, ComputeError> {
     match answer.status {
         404 => return Ok(ServerPower::Gone),
@@ -86,8 +86,9 @@ pub(crate) fn server(answer: &HttpAnswer) -> Result<ServerPower, ComputeError> {
             retry_after: None,
         })?;
     Ok(ServerPower::Known {
-        // The service compares `vm_state` with the machine, and forces it. `power_state` alone it has from its own look at the
-        // machine, and then takes no event for the same change any more (`compute/manager.py`, `external_instance_event`).
+        // Nova compares `vm_state` with the machine, and forces the machine to match. It updates
+        // `power_state` alone from its own poll of the machine, and afterwards ignores an event for
+        // the same change (`compute/manager.py`, `external_instance_event`).
         state: match (shown.server.vm_state.as_deref(), shown.server.power_state) {
             (Some("stopped"), _) | (_, Some(NOVA_SHUTDOWN)) => Some(PowerState::Off),
             (_, Some(NOVA_RUNNING)) => Some(PowerState::On),
@@ -97,7 +98,7 @@ pub(crate) fn server(answer: &HttpAnswer) -> Result<ServerPower, ComputeError> {
     })
 }
 
-/// What a status that is no success means for the request as a whole.
+/// Classifies an error status as an error of the whole request.
 pub(crate) fn failure(answer: &HttpAnswer) -> ComputeError {
     let code = answer.status;
     let reason = format!("HTTP {code} {}", words(&answer.body)).into();
@@ -117,7 +118,7 @@ pub(crate) fn failure(answer: &HttpAnswer) -> ComputeError {
     }
 }
 
-/// The message of an error body, or its beginning.
+/// Returns the message in an error body, or else the beginning of the body.
 pub(crate) fn words(body: &[u8]) -> String {
     let message = serde_json::from_slice::<serde_json::Value>(body)
         .ok()

@@ -1,17 +1,17 @@
-//! What is sent to get a token (Keystone API v3, `POST /v3/auth/tokens`).
+//! The request bodies for getting a token (Keystone API v3, `POST /v3/auth/tokens`).
 
 use baton_config::sections::Login;
 use baton_model::secret::Secret;
 use serde_json::{Map, Value, json};
 use std::fmt;
 
-/// A way to get a token. Its `Debug` shows no secret.
+/// A Keystone authentication method. Its `Debug` output contains no secret.
 #[derive(Clone)]
 pub(crate) struct Method {
     name: &'static str,
     /// The value of `identity.<name>`, without its secret.
     identity: Value,
-    /// Where the secret goes in it.
+    /// The path in `identity` at which the secret is inserted, and the secret.
     secret: (&'static [&'static str], Secret<String>),
     scope: Option<Value>,
 }
@@ -25,7 +25,7 @@ impl fmt::Debug for Method {
 }
 
 impl Method {
-    /// Name and password; `None` without a user.
+    /// Authenticates with user and password; `None` if no user is configured.
     pub(crate) fn password(login: &Login, secret: Secret<String>) -> Option<Self> {
         Some(Self {
             name: "password",
@@ -35,7 +35,8 @@ impl Method {
         })
     }
 
-    /// An application credential, which brings its own scope; `None` without its id, or name and user.
+    /// Authenticates with an application credential, which has its own scope. `None` unless its id,
+    /// or its name and user, are configured.
     pub(crate) fn application_credential(login: &Login, secret: Secret<String>) -> Option<Self> {
         let identity = match (
             &login.application_credential_id,
@@ -53,7 +54,7 @@ impl Method {
         })
     }
 
-    /// Another token.
+    /// Authenticates with an existing token.
     pub(crate) fn token(login: &Login, secret: Secret<String>) -> Self {
         Self {
             name: "token",
@@ -63,7 +64,7 @@ impl Method {
         }
     }
 
-    /// The body of the request. It holds the secret.
+    /// Returns the body of the token request, which contains the secret.
     pub(crate) fn body(&self) -> Vec<u8> {
         let mut identity = self.identity.clone();
         let (path, secret) = &self.secret;
@@ -109,7 +110,7 @@ fn domain(login: &Login, id: Option<&String>, name: Option<&String>) -> Value {
     }
 }
 
-/// What the token is for: a trust, a project, a domain or the system, the first that is set.
+/// Returns the token's scope: the first that is set of trust, project, domain and system.
 fn scope(login: &Login) -> Option<Value> {
     if let Some(id) = &login.trust_id {
         return Some(json!({"OS-TRUST:trust": {"id": id}}));

@@ -1,4 +1,4 @@
-//! The service catalog of a token, and which endpoint in it is meant.
+//! The service catalog of a token, and the selection of an endpoint from it.
 
 use crate::options::ComputeOptions;
 use serde::Deserialize;
@@ -30,7 +30,8 @@ impl Endpoint {
     }
 }
 
-/// Whether the catalog shows that the region has no compute service. An empty one shows nothing.
+/// Whether the catalog shows that the region has no compute service. False for an empty catalog,
+/// which proves nothing.
 pub(crate) fn lacks_compute(catalog: &[Service], options: &ComputeOptions) -> bool {
     let compute = catalog
         .iter()
@@ -39,11 +40,11 @@ pub(crate) fn lacks_compute(catalog: &[Service], options: &ComputeOptions) -> bo
     !catalog.is_empty() && !endpoints.any(|endpoint| endpoint.is_in_region(options))
 }
 
-/// The address of the wanted service: of the right type, name and region, under the first of the interfaces that there is.
-/// The error says what was looked for and what there is.
+/// Returns the URL of the service with the configured type, name and region, for the first
+/// configured interface that exists. The error lists the wanted and the available endpoints.
 pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<String, String> {
     let services = catalog.iter().filter(|service| {
-        // Older clouds list Cinder by its former type only.
+        // Older clouds list Cinder only under its old service type.
         let is_alias =
             options.service_type == "block-storage" && service.service_type == "volumev3";
         (service.service_type == options.service_type || is_alias)
@@ -79,7 +80,7 @@ pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<
     ))
 }
 
-/// The address without a trailing slash, and with Nova's version if it names none.
+/// Returns the URL without a trailing slash, and with Nova's API version if it has no path.
 pub(crate) fn base(url: &str) -> String {
     let url = url.trim_end_matches('/');
     let path = url.split_once("://").map_or(url, |(_, rest)| rest);

@@ -1,7 +1,7 @@
-//! [`CinderClient`]: volumes of OpenStack's block storage service for machines.
+//! [`CinderClient`]: attaches volumes of OpenStack's block storage service to machines.
 //!
-//! Cinder's own records say what was done: attachments that baton has made there have the UUID of the node as their instance. So any
-//! conductor can go on, and baton stores no password of theirs.
+//! The progress is stored only in Cinder: baton's attachments have the UUID of the node as their
+//! instance. So any conductor can continue, and baton does not store the attachments' passwords.
 
 use crate::login::ServiceLogin;
 use crate::rest::{Dialect, Rest, escaped, text};
@@ -13,21 +13,22 @@ use baton_model::port::volume::{Attachments, Exports, Volumes};
 use baton_model::secret::Secret;
 use serde_json::{Value, json};
 
-/// The microversion is the one that brought `os-complete`.
+/// Microversion 3.44 introduced `os-complete`.
 const CINDER: Dialect = Dialect {
     name: "Cinder",
     version: "v3",
     microversion: Some("volume 3.44"),
     transient_conflicts: &[],
-    // `attachment_deletion_allowed` in `volume/api.py`. Without a Nova it fails with HTTP 500.
+    // See `attachment_deletion_allowed` in `volume/api.py`. Without Nova, that check fails with
+    // HTTP 500.
     asks_nova: true,
 };
 
-/// See the module.
+/// A client of Cinder that implements `Volumes`.
 pub struct CinderClient(Rest);
 
 impl CinderClient {
-    /// A client; it opens no connection yet.
+    /// Creates a client without opening a connection.
     #[must_use]
     pub fn new(login: ServiceLogin) -> Self {
         Self(Rest::new(CINDER, login))
@@ -37,7 +38,7 @@ impl CinderClient {
     async fn attachments(&self, node: NodeId) -> Result<Vec<Value>, AgentFailure> {
         let path = format!("attachments/detail?all_tenants=1&instance_id={node}");
         let mut all = self.0.list(&path, "attachments").await?;
-        // Which filters Cinder heeds is up to its operator.
+        // Cinder's operator can disable filters, so filter again.
         all.retain(|one| one["instance"] == node.to_string());
         Ok(all)
     }
@@ -62,7 +63,7 @@ impl CinderClient {
         }) {
             return Ok(());
         }
-        // Only a login that sees other projects is told.
+        // Cinder returns the project only to a login that can see other projects.
         let project = volume["os-vol-tenant-attr:tenant_id"].as_str();
         if !tenant.may_use(project) {
             return Err(missing());
@@ -92,7 +93,8 @@ impl Volumes for CinderClient {
             let mut missing = wish.volumes.clone();
             for one in self.attachments(wish.node).await? {
                 let wanted = missing.iter().position(|(id, _)| one["volume_id"] == **id);
-                // One that a former conductor has left half made is made anew.
+                // An attachment that a previous conductor left incomplete is deleted and created
+                // again.
                 if let Some(at) = wanted.filter(|_| one["status"] == "attached") {
                     missing.remove(at);
                 } else {

@@ -1,4 +1,5 @@
-//! The client: batches of power events out, results back; and what the service records of servers.
+//! The Nova client: sends batches of power events, and reads the power states that Nova has
+//! recorded for servers.
 
 use crate::answer;
 use crate::catalog;
@@ -20,7 +21,7 @@ use serde::Serialize;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The microversion that brought `power-update` (Nova 20.0.0, Train).
+/// The microversion that introduced `power-update` (Nova 20.0.0, Train).
 const MICROVERSION: &str = "2.76";
 
 #[derive(Serialize)]
@@ -42,16 +43,17 @@ pub struct NovaClient {
 }
 
 impl NovaClient {
-    /// A client; it opens no connection yet.
+    /// Creates a client without opening a connection.
     ///
     /// # Errors
-    /// Files that the options name are of no use.
+    /// A certificate or key file in the options cannot be used.
     pub fn new(options: ComputeOptions, entropy: Arc<dyn Entropy>) -> Result<Self, OptionsError> {
         let login = ServiceLogin::new(options)?;
         Ok(Self { login, entropy })
     }
 
-    /// Sends a request. `may_send` is asked after the wait for a token, right before the request leaves.
+    /// Sends a request. `may_send` is checked after a token was obtained, immediately before
+    /// sending.
     async fn ask(
         &self,
         method: &str,
@@ -99,7 +101,7 @@ impl NovaClient {
     }
 }
 
-/// The body of a batch. Events for states that are neither on nor off do not exist.
+/// Returns the request body for a batch. A batch only contains the states on and off.
 fn body(batch: &[PowerUpdate]) -> Bytes {
     let event = |update: &PowerUpdate| Event {
         name: "power-update",

@@ -1,4 +1,4 @@
-//! One HTTP exchange within a bounded time, with what went wrong told apart.
+//! One HTTP exchange with a timeout, and the classification of its errors.
 
 use crate::options::{ComputeOptions, OptionsError};
 use baton_model::causes::with_causes;
@@ -12,26 +12,28 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use std::time::Duration;
 
-/// Largest answer that is read. That to a thousand events has 150 KB; a catalog of a large cloud has 100 KB.
+/// Maximum size of a response. The response to a thousand events has 150 KB; the catalog of a large
+/// cloud has 100 KB.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
-/// Idle connections are closed before servers and load balancers do it (Apache's default is 5 s, HAProxy's 10 s and more).
+/// Idle connections are closed before servers and load balancers do it (Apache's default is 5 s,
+/// HAProxy's 10 s and more).
 const IDLE_MAX: Duration = Duration::from_secs(4);
 
-/// An answer, whatever its status.
+/// An HTTP response with any status.
 pub(crate) struct HttpAnswer {
     pub(crate) status: u16,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
 }
 
-/// No answer.
+/// A failure to get a complete response.
 #[derive(Debug)]
 pub(crate) struct NoAnswer {
     pub(crate) trouble: Trouble,
     pub(crate) reason: String,
 }
 
-/// A client for both services. Connections are kept for the next request.
+/// An HTTP client for a service and for Keystone. Connections are reused.
 pub(crate) struct Http {
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     timeout: Duration,
@@ -58,7 +60,7 @@ impl Http {
         })
     }
 
-    /// Sends a request and reads its answer; both within the time limit.
+    /// Sends a request and reads the response, both within one timeout.
     pub(crate) async fn exchange(
         &self,
         request: Request<Full<Bytes>>,

@@ -1,7 +1,8 @@
-//! Tokens: got from the identity service, kept, renewed before they end.
+//! Gets tokens from the identity service, caches them, and renews them before they expire.
 //!
-//! How long a token lives is the difference of two times that the identity service names, counted here from when it was
-//! asked for: no clock of ours is compared with one of theirs.
+//! A token's lifetime is the difference between its `expires_at` and `issued_at`, counted from the
+//! time of the request. So the local clock is never compared with the clock of the identity
+//! service.
 
 use crate::auth::Method;
 use crate::catalog::{self, Service};
@@ -18,16 +19,16 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// How long before its end a token is renewed at the latest; a quarter of its life if that is shorter.
+/// How long before its expiry a token is renewed; a quarter of its lifetime if that is shorter.
 const RENEW_BEFORE: Duration = Duration::from_secs(300);
-/// A token that names no end lives this long; Keystone's default.
+/// The lifetime assumed for a token without valid timestamps; Keystone's default.
 const LIFE_DEFAULT: Duration = Duration::from_secs(3600);
 
-/// A token and where it leads.
+/// A token, and the endpoint of the service that it is for.
 #[derive(Debug)]
 pub(crate) struct Token {
     pub(crate) secret: Secret<String>,
-    /// Where the service is that it was asked for.
+    /// The URL of the service for which the token was requested.
     pub(crate) endpoint: String,
     /// The id of the project that it is scoped to.
     pub(crate) project: Option<String>,
@@ -59,7 +60,7 @@ struct Project {
     id: String,
 }
 
-/// The identity service.
+/// A client of the identity service, with the cached token.
 pub(crate) struct Identity {
     url: String,
     method: Method,
@@ -78,7 +79,8 @@ impl Identity {
         }
     }
 
-    /// A token that is good for now. One caller asks the identity service, the others wait for what it gets.
+    /// Returns a valid token. If it needs renewal, one caller requests it and the others wait for
+    /// the result.
     pub(crate) async fn token(
         &self,
         http: &Http,
@@ -95,7 +97,7 @@ impl Identity {
                 *kept = Some(token.clone());
                 Ok(token)
             }
-            // The old one does until its end.
+            // The old token remains usable until it expires.
             Err(error) => match kept.as_ref().filter(|token| now < token.ends_at) {
                 Some(token) => {
                     tracing::warn!(%error, "could not renew the token for a service; retrying before it expires");
@@ -106,7 +108,7 @@ impl Identity {
         }
     }
 
-    /// The service did not accept this token: forget it, unless a newer one is kept already.
+    /// Drops a token that the service refused from the cache, unless a newer token has replaced it.
     pub(crate) async fn forget(&self, refused: &Secret<String>) {
         let mut kept = self.kept.lock().await;
         if kept.as_ref().is_some_and(|token| token.secret == *refused) {

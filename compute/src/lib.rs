@@ -1,9 +1,11 @@
-//! The compute service and its identity service, seen from baton: who to ask, with which token, and what an answer means.
+//! Clients of the OpenStack services and of Keystone: endpoint selection, tokens, and the
+//! interpretation of responses.
 //!
-//! Implements `model::port::compute::Compute`, `model::port::network::Networks` for Neutron, and `model::port::service::Service` for
-//! logins at other services. Retry policy is not here but in `model::outbox`: this crate answers each call once, within a bounded
-//! time, with a typed result. The one exception is a 401, after which it gets a fresh token and asks once more, since only it knows
-//! tokens. Secrets never reach an error, a log line or a `Debug` text.
+//! Implements `model::port::compute::Compute`, `model::port::network::Networks` for Neutron, and
+//! `model::port::service::Service` for logins at other services. The retry policy is in
+//! `model::outbox`: this crate attempts each call once, with a timeout, and returns a typed result.
+//! The one exception is a 401, after which it gets a fresh token and retries once, because only
+//! this crate handles tokens. Secrets never appear in an error, a log line or `Debug` output.
 //!
 //! The client of RabbitMQ, `model::port::broker::Broker`, is here too.
 

@@ -12,7 +12,7 @@ use http_body_util::Full;
 use hyper::Request;
 use std::sync::Arc;
 
-/// See the module.
+/// Sends authenticated requests to one OpenStack service, and manages the token for them.
 pub struct ServiceLogin {
     options: ComputeOptions,
     http: Http,
@@ -20,10 +20,10 @@ pub struct ServiceLogin {
 }
 
 impl ServiceLogin {
-    /// A login; it opens no connection yet.
+    /// Creates a login without opening a connection.
     ///
     /// # Errors
-    /// Files that the options name are of no use.
+    /// A certificate or key file in the options cannot be used.
     pub fn new(options: ComputeOptions) -> Result<Self, OptionsError> {
         let http = Http::new(&options)?;
         let identity = options
@@ -37,7 +37,7 @@ impl ServiceLogin {
         })
     }
 
-    /// A token that is good for now; `None` if the service wants none.
+    /// Returns a valid token; `None` if the service needs no authentication.
     async fn token(&self) -> Result<Option<Arc<Token>>, ComputeError> {
         match &self.identity {
             Some(identity) => identity.token(&self.http, &self.options).await.map(Some),
@@ -45,7 +45,8 @@ impl ServiceLogin {
         }
     }
 
-    /// Sends what `make` makes; after a 401 once more with a fresh token. `make` is called right before each request leaves.
+    /// Sends the request that `make` builds, and retries once with a fresh token after a 401.
+    /// `make` is called immediately before each attempt.
     pub(crate) async fn send(
         &self,
         make: impl Fn(Option<&Token>) -> Result<Request<Full<Bytes>>, ComputeError>,
@@ -68,7 +69,7 @@ impl ServiceLogin {
         }
     }
 
-    /// Where the service is.
+    /// Returns the URL of the service.
     pub(crate) fn endpoint<'a>(&'a self, token: Option<&'a Token>) -> &'a str {
         let found = token.map(|token| token.endpoint.as_str());
         found
@@ -76,7 +77,7 @@ impl ServiceLogin {
             .unwrap_or_default()
     }
 
-    /// The service did not accept this token.
+    /// Drops a token that the service refused from the cache.
     async fn forget(&self, refused: &Secret<String>) {
         if let Some(identity) = &self.identity {
             identity.forget(refused).await;
@@ -84,7 +85,8 @@ impl ServiceLogin {
     }
 }
 
-/// The cause alone: the text of the error speaks of Nova.
+/// Converts an error for any service. Keeps only the reason, because the full text of a
+/// `ComputeError` mentions Nova.
 pub(crate) fn no_access(error: ComputeError) -> NoAccess {
     NoAccess {
         is_passing: matches!(error, ComputeError::Unavailable { .. }),

@@ -1,7 +1,8 @@
-//! [`NeutronClient`]: machines in the networks of OpenStack's network service.
+//! [`NeutronClient`]: connects machines to the networks of OpenStack's network service.
 //!
-//! Neutron's own records say what was done: ports that baton has made there belong to the node, and those that it has bound have the node
-//! as their host. So any conductor can go on, and clean up.
+//! The progress is stored only in Neutron: ports that baton created have the node as their device,
+//! and ports that baton bound have the node as their host. So any conductor can continue or clean
+//! up.
 
 mod dhcp;
 mod ramdisk;
@@ -19,7 +20,7 @@ const NEUTRON: Dialect = Dialect {
     version: "v2.0",
     microversion: None,
     transient_conflicts: &[
-        // The ramdisks of other machines give their addresses and ports back.
+        // Addresses and ports become free when the ramdisks of other machines release them.
         "IpAddressGenerationFailure",
         "IpAddressGenerationFailureAllSubnets",
         "OverQuota",
@@ -30,12 +31,12 @@ const NEUTRON: Dialect = Dialect {
     asks_nova: false,
 };
 
-/// The owner of ports for ramdisks, as Ironic calls it (`common/neutron.py`).
+/// The `device_owner` of ramdisk ports, the same as in Ironic (`common/neutron.py`).
 const OWNER: &str = "baremetal:none";
-/// The owner of the ports in a trunk. Neutron binds and frees them with their parent.
+/// The `device_owner` of the subports of a trunk. Neutron binds and unbinds them with their parent.
 const SUBPORT: &str = "trunk:subport";
 
-/// See the module.
+/// A client of Neutron that implements `Networks`.
 pub struct NeutronClient(Rest);
 
 /// The attributes that bind `port` to a card of the machine.
@@ -71,7 +72,7 @@ fn path_of(port: &Value) -> String {
     format!("ports/{}", text(&port["id"]))
 }
 
-/// Whether a port is bound to another node than that of `wish`.
+/// Whether a port is bound to a node other than that of `request`.
 fn is_on_other_node(port: &Value, wish: &Connection, is_node: IsNode<'_>) -> bool {
     let host = text(&port["binding:host_id"]).parse().map(NodeId);
     host.is_ok_and(|host| host != wish.node && is_node(host))
@@ -95,7 +96,7 @@ fn physical_networks(network: &Value) -> Vec<Box<str>> {
     names.map(Into::into).collect()
 }
 
-/// Whether the switch is set for a port.
+/// Checks that Neutron has configured the switch for a port.
 fn check_active(port: &Value) -> Result<(), AgentFailure> {
     let [id, address, status] = ["id", "mac_address", "status"].map(|key| text(&port[key]));
     if port["binding:vif_type"] == "binding_failed" || status == "ERROR" {
@@ -113,14 +114,15 @@ fn check_active(port: &Value) -> Result<(), AgentFailure> {
 }
 
 impl NeutronClient {
-    /// A client; it opens no connection yet.
+    /// Creates a client without opening a connection.
     #[must_use]
     pub fn new(login: ServiceLogin) -> Self {
         Self(Rest::new(NEUTRON, login))
     }
 
-    /// The network of this id or name, among those of `tenant`. `shared` does not count: it is also
-    /// true of a network that is shared only with the project of baton's login.
+    /// Finds the network with this id or name among those that `tenant` may use. `shared` is
+    /// ignored: it is also true for a network that is shared only with the project of baton's
+    /// login.
     async fn network(&self, named: &str, tenant: &Tenant) -> Result<Value, AgentFailure> {
         for key in ["id", "name"] {
             let path = format!("networks?{key}={}", escaped(named));
@@ -146,7 +148,8 @@ impl NeutronClient {
         )))
     }
 
-    /// The ports that have the UUID of the node under this key. Neutron may ignore a filter, and they are about to be changed.
+    /// Returns the ports whose attribute `key` is the UUID of the node. Filters the result again,
+    /// because Neutron may ignore a filter and the caller changes these ports.
     async fn ports(&self, key: &str, wish: &Connection) -> Result<Vec<Value>, AgentFailure> {
         let node = wish.node.to_string();
         let mut all = self.0.list(&format!("ports?{key}={node}"), "ports").await?;
@@ -163,8 +166,10 @@ impl NeutronClient {
         self.0.ask("GET", &path, Value::Null, "subnet").await
     }
 
-    /// In a routed network, a port works only in the segment of its addresses, which all have the
-    /// same one (Ironic `get_physnets_by_port_uuid`). `None` in other networks, and without an address.
+    /// Returns the physical network of a port in a routed network. There, a port works only in the
+    /// segment of its IP addresses, which are all in one segment (Ironic
+    /// `get_physnets_by_port_uuid`). `None` in other networks, and for a port without an IP
+    /// address.
     async fn routed_physical_network(
         &self,
         port: &Value,
@@ -187,7 +192,8 @@ impl NeutronClient {
             .await
     }
 
-    /// Keeps a port that is bound as it should be. The machine may have to boot from another conductor now, or from its disk.
+    /// Updates only the DHCP options of a port that is already bound correctly. The machine may now
+    /// have to boot from another conductor, or from its disk.
     async fn keep(&self, wish: &Connection, port: Value) -> Result<Value, AgentFailure> {
         let options = dhcp::changes(&port, wish.boot.as_ref());
         if options.is_empty() {
@@ -196,8 +202,9 @@ impl NeutronClient {
         self.change(&port, with_options(json!({}), options)).await
     }
 
-    /// A port of the instance, unless another node or a hypervisor uses it. One that a deleted node
-    /// has left bound is free, as in Ironic (`plug_port_to_tenant_network`).
+    /// Returns the port of the instance, or an error if it is missing or another node or a
+    /// hypervisor uses it. A port that is still bound to a deleted node counts as free, as in
+    /// Ironic (`plug_port_to_tenant_network`).
     fn usable(
         port: Option<Value>,
         id: &str,
@@ -238,7 +245,7 @@ impl NeutronClient {
         }
         self.delete_leftovers(wish, card, is_node).await?;
         if !host.is_empty() {
-            // Neutron changes no address of a port that is bound.
+            // Neutron does not change the MAC address of a bound port.
             self.change(&port, json!({"binding:host_id": ""})).await?;
         }
         match self.change(&port, wanted).await {
@@ -258,8 +265,8 @@ impl NeutronClient {
         Ok(all)
     }
 
-    /// Deletes the ramdisk ports that Ironic or a deleted node has left with the address of a card
-    /// (Ironic `common/neutron.py`, `rollback_ports`).
+    /// Deletes the ramdisk ports that Ironic or a deleted node has left behind with the MAC address
+    /// of a card (Ironic `common/neutron.py`, `rollback_ports`).
     async fn delete_leftovers(
         &self,
         wish: &Connection,
@@ -276,7 +283,8 @@ impl NeutronClient {
         Ok(())
     }
 
-    /// Adds to the refusal of `port` which other port has the address of the card, if one does.
+    /// Extends Neutron's refusal of `port` with the id of another port that has the card's MAC
+    /// address, if there is one.
     async fn explain(
         &self,
         error: AgentFailure,
@@ -292,7 +300,8 @@ impl NeutronClient {
         let is_rival =
             |other: &&Value| other["network_id"] == port["network_id"] && other["id"] != port["id"];
         match holders.iter().find(is_rival) {
-            // A delayed request has just created it, and the next attempt keeps or deletes it.
+            // A delayed request has just created the other port, and the next attempt reuses or
+            // deletes it.
             Some(other) if is_leftover(other, wish, is_node) => AgentFailure::later(error.text),
             Some(other) => AgentFailure::never(format!(
                 "{error} Port {} has that address; delete that port, or give it another one",
@@ -302,10 +311,10 @@ impl NeutronClient {
         }
     }
 
-    /// Takes the machine out of the network of a port, which stays its user's.
+    /// Unbinds a user's port from the machine, without deleting the port.
     async fn free(&self, port: &Value) -> Result<(), AgentFailure> {
         let unbound = json!({"binding:host_id": "", "binding:profile": {}});
-        // The next user of the machine needs the address.
+        // Also resets the MAC address, which the next user of the machine needs.
         for change in [
             with_options(unbound, dhcp::changes(port, None)),
             json!({"mac_address": null}),
@@ -317,7 +326,7 @@ impl NeutronClient {
         Ok(())
     }
 
-    /// Frees the ports of instances that are not wanted.
+    /// Unbinds the instance ports that should no longer be connected.
     async fn leave(&self, wish: &Connection, is_node: IsNode<'_>) -> Result<(), AgentFailure> {
         for vif in wish.vifs.iter().filter(|vif| !vif.is_wanted) {
             let mut port = self.port(&vif.id).await?;
@@ -352,10 +361,11 @@ impl Networks for NeutronClient {
         is_node: IsNode<'a>,
     ) -> BoxFuture<'a, Result<(), AgentFailure>> {
         Box::pin(async move {
-            // One address cannot be twice in a network, so what goes goes first.
+            // A MAC address must be unique within a network, so unwanted ports are removed first.
             self.leave(&wish, is_node).await?;
             let mut ports = self.connect_ramdisk(&wish, is_node).await?;
-            // A ramdisk needs one card only; the others may be in physical networks that do not have its network.
+            // A ramdisk needs only one working card; its network may not exist on the physical
+            // networks of the other cards.
             let may_work = |port: &Value| !check_active(port).is_err_and(|error| error.is_final);
             if ports.iter().any(may_work) {
                 ports.retain(may_work);

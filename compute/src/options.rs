@@ -1,4 +1,4 @@
-//! `[nova]` and `[glance]` as their clients take them, and what in them does not go together.
+//! Converts and validates login sections such as `[nova]` and `[glance]` for their clients.
 
 use crate::auth::Method;
 use baton_config::sections::{Login, NovaSection};
@@ -8,10 +8,10 @@ use rustls::ClientConfig;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What is wrong with a login.
+/// An error in the login options of a section.
 #[derive(Debug, thiserror::Error)]
 pub enum OptionsError {
-    /// A method that needs an option which is not set.
+    /// The authentication method needs an option that is not set.
     #[error("`[{section}] auth_type = \"{auth_type}\"` needs `{option}`")]
     Missing {
         /// `nova` or `glance`.
@@ -21,7 +21,7 @@ pub enum OptionsError {
         /// The option, or a choice of options.
         option: &'static str,
     },
-    /// A method that does not exist here.
+    /// An unsupported authentication method.
     #[error(
         "`[{0}] auth_type = \"{1}\"` is none of password, v3password, v3applicationcredential, v3token, token, none"
     )]
@@ -32,17 +32,17 @@ pub enum OptionsError {
     /// A scope that Keystone does not have.
     #[error("`[{0}] system_scope = \"{1}\"`: Keystone knows only `all`")]
     SystemScope(&'static str, String),
-    /// Addresses have to be absolute.
+    /// An address is not an absolute HTTP or HTTPS URL.
     #[error("`[{section}] {option}` is no http or https address: {value}")]
     Address {
         /// `nova` or `glance`.
         section: &'static str,
         /// The option.
         option: &'static str,
-        /// What it says.
+        /// The configured value.
         value: String,
     },
-    /// A file of certificates or keys is of no use.
+    /// A certificate or key file cannot be used.
     #[error("`[{section}] {option}` is of no use")]
     File {
         /// `nova` or `glance`.
@@ -55,11 +55,11 @@ pub enum OptionsError {
     },
 }
 
-/// What a client needs to know.
+/// The validated options of a client of one OpenStack service.
 #[derive(Clone, Debug)]
 pub struct ComputeOptions {
     pub(crate) section: &'static str,
-    /// How to get tokens; `None` sends no token.
+    /// The `auth_url` and the authentication method; with `None`, no token is sent.
     pub(crate) auth: Option<(String, Method)>,
     pub(crate) service_type: String,
     pub(crate) service_name: Option<String>,
@@ -73,21 +73,22 @@ pub struct ComputeOptions {
 }
 
 impl ComputeOptions {
-    /// The options of a configured compute service; `None` if neither a method nor an address is set, as for a baton that stands
-    /// alone. Whether it is told of changes is another question, whose answer may change while baton runs.
+    /// Returns the options of the compute service; `None` if neither a method nor an address is
+    /// set, as in a standalone baton. Whether power events are sent is a separate option, which can
+    /// change while baton runs.
     ///
     /// # Errors
-    /// The first thing that does not go together.
+    /// The first missing or invalid option.
     pub fn from_section(nova: &NovaSection) -> Result<Option<Self>, OptionsError> {
         let login = nova.login();
         let is_named = login.is_set() || login.endpoint_override.is_some();
         is_named.then(|| Self::from_login(&login)).transpose()
     }
 
-    /// The options of a login, for whatever service.
+    /// Returns the options for a login at any service.
     ///
     /// # Errors
-    /// The first thing that does not go together.
+    /// The first missing or invalid option.
     pub fn from_login(login: &Login) -> Result<Self, OptionsError> {
         let section = login.section;
         let auth = auth(login)?;
@@ -132,10 +133,11 @@ impl ComputeOptions {
         })
     }
 
-    /// TLS towards the service: whom to trust, and the client's certificate. Reads the files that the options name.
+    /// Returns the TLS configuration for the service: the trusted CAs and the client certificate.
+    /// Reads the files that the options name.
     ///
     /// # Errors
-    /// One of them is of no use.
+    /// One of the files cannot be used.
     pub fn tls(&self) -> Result<ClientConfig, OptionsError> {
         let section = self.section;
         let wrong = |option| {

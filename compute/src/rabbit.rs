@@ -1,5 +1,5 @@
-//! The client of RabbitMQ. It publishes as oslo.messaging does: to a topic exchange, with a queue for each routing key, so that
-//! messages wait for a listener that comes later.
+//! The client of RabbitMQ. It publishes as oslo.messaging does: to a topic exchange, with a queue
+//! for each routing key, so that messages wait for a listener that comes later.
 
 mod channel;
 
@@ -20,14 +20,17 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// For the login at one server, which takes milliseconds. It leaves time for one lost answer of DNS (5 s).
+/// Timeout for the login at one server, which normally takes milliseconds. It allows for one lost
+/// DNS response (5 s).
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
-/// A server that is silent for twice this long is left. RabbitMQ recommends 5 to 20 s.
+/// The heartbeat interval; the connection is closed after two intervals of silence. RabbitMQ
+/// recommends 5 to 20 s.
 const HEARTBEAT_S: u16 = 10;
 
-/// For a batch at a server whose heartbeats arrive. RabbitMQ stops reading while it lacks memory or disk space, and another
-/// connection would only add another copy of the batch, so this is long.
+/// Timeout for publishing a batch to a server that still sends heartbeats. It is long because
+/// RabbitMQ stops reading while it lacks memory or disk space, and a new connection would only add
+/// another copy of the batch.
 const PUBLISH_LIMIT: Duration = Duration::from_secs(600);
 
 /// The client of one RabbitMQ cluster. It has one connection at most.
@@ -37,7 +40,7 @@ pub struct RabbitClient {
     exchange: String,
     options: RabbitSection,
     tls: Option<Arc<ClientConfig>>,
-    /// What RabbitMQ shows in its list of connections.
+    /// The name in RabbitMQ's list of connections.
     name: String,
     link: Option<Link>,
 }
@@ -155,7 +158,8 @@ impl Broker for RabbitClient {
     }
 }
 
-/// Bounds a use of the library, which also panics at some answers that it does not expect.
+/// Runs a call of the AMQP library with a timeout, and catches its panics, which some unexpected
+/// responses cause.
 fn within<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, RabbitError>>,

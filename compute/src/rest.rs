@@ -1,4 +1,5 @@
-//! [`Rest`]: requests with JSON to Neutron and Cinder, and whether to ask again after a failure.
+//! [`Rest`]: JSON requests to Neutron and Cinder, and the decision whether a failure may be
+//! retried.
 
 use crate::identity::Token;
 use crate::login::{ServiceLogin, no_access};
@@ -10,41 +11,43 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-/// Characters of the service's own words that fit an error.
+/// Maximum number of characters of the service's message that are quoted in an error.
 const WORDS_MAX: usize = 300;
 
-/// Requests of one conductor that are under way: about as many as the service has workers. A rack that is deployed at once waits here
-/// and not there, where it would time out.
+/// Maximum number of in-flight requests of one conductor: about as many as the service has workers.
+/// When a whole rack is deployed, the requests queue here instead of in the service, where they
+/// would time out.
 const REQUESTS_MAX: usize = 32;
 
-/// What sets one service apart.
+/// The differences between the services.
 pub(crate) struct Dialect {
-    /// For messages.
+    /// The service's name in error messages.
     pub(crate) name: &'static str,
-    /// The part of the path that not all catalogs have, such as `v2.0`.
+    /// The version segment of the path, such as `v2.0`, which some catalogs omit.
     pub(crate) version: &'static str,
     /// The header `OpenStack-API-Version`.
     pub(crate) microversion: Option<&'static str>,
     /// The types of errors with HTTP 409 that may go away by themselves. Other conflicts are final.
     pub(crate) transient_conflicts: &'static [&'static str],
-    /// Whether the service asks Nova before it deletes, unless the request has a service token.
+    /// Whether the service checks with Nova before it deletes, unless the request has a service
+    /// token.
     pub(crate) asks_nova: bool,
 }
 
-/// See the module.
+/// A JSON client of Neutron or Cinder that limits the number of concurrent requests.
 pub(crate) struct Rest {
     dialect: Dialect,
     login: ServiceLogin,
     room: Semaphore,
 }
 
-/// A name or an id that a user has given, as a part of a URL.
+/// Percent-encodes a user-supplied name or id for use in a URL.
 pub(crate) fn escaped(word: &str) -> String {
     const OTHERS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
     utf8_percent_encode(word, OTHERS).to_string()
 }
 
-/// A text of an answer; empty if it is none.
+/// Returns a JSON string, or the empty string for any other value.
 pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
@@ -59,7 +62,7 @@ impl Rest {
         }
     }
 
-    /// What the answer to a request has under `key`.
+    /// Sends a request, and returns the field `key` of the response.
     pub(crate) async fn ask(
         &self,
         method: &str,
@@ -71,7 +74,7 @@ impl Rest {
         self.part(told.unwrap_or_default(), key)
     }
 
-    /// What is listed under `key`.
+    /// Sends a `GET`, and returns the array in the field `key` of the response.
     pub(crate) async fn list(&self, path: &str, key: &str) -> Result<Vec<Value>, AgentFailure> {
         match self.ask("GET", path, Value::Null, key).await? {
             Value::Array(all) => Ok(all),
@@ -79,13 +82,14 @@ impl Rest {
         }
     }
 
-    /// One thing; `None` if there is none of this path.
+    /// Sends a `GET`, and returns the field `key` of the response; `None` if the resource does not
+    /// exist.
     pub(crate) async fn find(&self, path: &str, key: &str) -> Result<Option<Value>, AgentFailure> {
         let told = self.exchange("GET", path, Value::Null, true).await?;
         told.map(|told| self.part(told, key)).transpose()
     }
 
-    /// Changes or deletes one thing, if it is still there.
+    /// Changes or deletes a resource. A resource that no longer exists is not an error.
     pub(crate) async fn tell(
         &self,
         method: &str,
@@ -101,7 +105,8 @@ impl Rest {
             .ok_or_else(|| self.incomplete(key))
     }
 
-    /// Half a document, or the page of a proxy, must not pass for "there is nothing".
+    /// Returns a retryable error, so that a truncated document or a proxy's page is not mistaken
+    /// for an empty result.
     fn incomplete(&self, key: &str) -> AgentFailure {
         AgentFailure::later(format!(
             "{} sent an incomplete answer, without `{key}`",
@@ -140,7 +145,8 @@ impl Rest {
             }
             if let Some(token) = token {
                 request = request.header("x-auth-token", token.secret.expose());
-                // Where there is a Nova, its check stays: it protects the volumes of its servers.
+                // If the region has Nova, keep Cinder's check: it protects the volumes of Nova's
+                // servers.
                 if asks_nova && method == "DELETE" && token.lacks_compute {
                     request = request.header("x-service-token", token.secret.expose());
                 }
@@ -166,10 +172,10 @@ impl Rest {
         let told: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         match answer.status {
             200..=299 => Ok(Some(told)),
-            // Without JSON, it is from a proxy that does not find the service.
+            // A 404 without JSON is from a proxy that cannot find the service.
             404 if may_lack && told.is_object() => Ok(None),
             status => {
-                // Both put their words under one key, which names the kind of error.
+                // Both services put the message under a single key, which names the kind of error.
                 let error = told.as_object().and_then(|all| all.values().next());
                 let why = error.map_or("", |error| text(error.get("message").unwrap_or(error)));
                 let why: String = why.chars().take(WORDS_MAX).collect();

@@ -8,7 +8,7 @@ use crate::problem::Place;
 use crate::sections::*;
 use std::collections::BTreeMap;
 
-/// Where each option without its default value was set, by `(section, key)`.
+/// Where each explicitly configured option was set, by `(section, key)`.
 pub(crate) type Origins = BTreeMap<(&'static str, &'static str), Place>;
 
 macro_rules! sections {
@@ -125,7 +125,7 @@ impl Config {
         }
     }
 
-    /// Where notifications go; `None` if none are sent.
+    /// Returns the broker URL for notifications; `None` if none are sent.
     #[must_use]
     pub fn notification_url(&self) -> Option<&TransportUrl> {
         let own = self.oslo_messaging_notifications.transport_url.as_ref();
@@ -133,8 +133,9 @@ impl Config {
             .filter(|_| self.wants_notifications() || !self.sensor_topics().is_empty())
     }
 
-    /// Warnings about a valid configuration: former names, options without effect in this version, passwords without encryption, cleaning
-    /// that cannot work, and agent tokens that projects can get.
+    /// Returns warnings about a valid configuration: deprecated names, options without effect in
+    /// this version, passwords without encryption, cleaning that cannot work, and agent tokens that
+    /// projects can get.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let unencrypted = self.default.auth_strategy != AuthStrategy::NoAuth
@@ -163,7 +164,8 @@ impl Config {
         let is_refused = nova.auth_type.is_some()
             && any([&nova.system_scope, &nova.domain_id, &nova.domain_name])
             && !any([&nova.trust_id, &nova.project_id, &nova.project_name]);
-        // The scope of Nova's rule for external events is `project` (`nova/policies/server_external_events.py`).
+        // The scope of Nova's rule for external events is `project`
+        // (`nova/policies/server_external_events.py`).
         let is_refused = is_refused.then(|| {
             "Nova refuses power events with a token for the system or a domain (403), unless its own option `[oslo_policy] \
              enforce_scope` is false: set `nova.project_name`"
@@ -196,7 +198,8 @@ impl Config {
         sections.into_iter().flatten()
     }
 
-    /// The present value of an option, untyped; [`Raw::Unset`] for one that does not exist.
+    /// Returns the current value of an option, untyped; [`Raw::Unset`] if the option does not
+    /// exist.
     #[must_use]
     pub fn get(&self, section: &str, key: &str) -> Raw {
         let section = self

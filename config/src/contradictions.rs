@@ -1,4 +1,4 @@
-//! Options that are valid each but contradict each other: one table of rules.
+//! The table of rules that detect options which are valid individually but contradict each other.
 
 use crate::config::Config;
 use crate::option::kinds::AMQP_NAME_MAX;
@@ -10,7 +10,8 @@ type Key = (&'static str, &'static str);
 
 /// One rule. It is skipped if one of its options is invalid by itself.
 struct Contradiction {
-    /// The options that it reads. The error names the place where the last one of them was set.
+    /// The options that the rule reads. The error points to where the last configured option in
+    /// this list was set.
     keys: &'static [Key],
     /// The error text, if the options contradict each other.
     find: fn(&Config) -> Option<String>,
@@ -400,7 +401,7 @@ const RULES: &[Contradiction] = &[
     },
 ];
 
-/// All contradictions. Rules about options in `misfits` are skipped.
+/// Returns all contradictions. Skips rules that read an option in `invalid`.
 pub(crate) fn find(config: &Config, misfits: &BTreeSet<Key>) -> Vec<Problem> {
     let fits = |keys: &[Key]| keys.iter().all(|key| !misfits.contains(key));
     let rules = RULES.iter().filter(|rule| fits(rule.keys));
@@ -408,7 +409,8 @@ pub(crate) fn find(config: &Config, misfits: &BTreeSet<Key>) -> Vec<Problem> {
     broken.chain(hardware(config, misfits)).collect()
 }
 
-/// Errors that `model` finds in the enabled hardware types and interfaces, and defaults that are not enabled.
+/// Errors that `model` finds in the enabled hardware types and interfaces, and defaults that are
+/// not enabled.
 fn hardware(config: &Config, misfits: &BTreeSet<Key>) -> Vec<Problem> {
     let keys: Vec<Key> = config
         .specs()
@@ -442,7 +444,8 @@ fn hardware(config: &Config, misfits: &BTreeSet<Key>) -> Vec<Problem> {
     if problems.is_empty() {
         let mistakes = enabled.mistakes().into_iter();
         problems.extend(mistakes.map(|(option, mistake)| {
-            // What is missing for a type is named where the type is, unless the list of interfaces is set.
+            // An interface that is missing for a hardware type is reported at
+            // `enabled_hardware_types`, unless the list of interfaces is set explicitly.
             let own = keys.iter().filter(|(_, key)| *key == option);
             let own: Vec<Key> = [("DEFAULT", "enabled_hardware_types")]
                 .iter()

@@ -1,6 +1,8 @@
-//! The documentation that is generated from the option table: `config/baton.sample.toml` and `docs/reference/configuration.md`.
+//! The documentation that is generated from the option table: `config/baton.sample.toml` and
+//! `docs/reference/configuration.md`.
 //!
-//! `cargo run -p baton-xtask -- docs` writes both. A test of this crate fails if they do not match the table.
+//! `cargo run -p baton-xtask -- docs` writes both. A test of this crate fails if they do not match
+//! the table.
 
 use crate::config::Config;
 use crate::ironic;
@@ -155,7 +157,7 @@ fn paragraph(doc: &str) -> String {
     lines(doc).collect::<Vec<_>>().join(" ")
 }
 
-/// A text that may stand in a table cell.
+/// Escapes a text for a Markdown table cell.
 fn cell(text: &str) -> String {
     text.replace('|', "\\|")
 }

@@ -1,4 +1,4 @@
-//! The pages of `docs/reference/errors`, compiled in, so that `baton explain` needs no file at hand.
+//! The pages of `docs/reference/errors`, compiled in, so that `baton explain` needs no files.
 
 macro_rules! pages {
     ($($code:literal)*) => {
@@ -11,7 +11,7 @@ const PAGES: &[(&str, &str)] = pages!(
     "CFG-101" "CFG-102" "CFG-103" "CFG-104" "CFG-105" "CFG-106" "CFG-201"
 );
 
-/// The page of a code, in whatever case it is written.
+/// Returns the page of an error code, ignoring case.
 #[must_use]
 pub fn page(code: &str) -> Option<&'static str> {
     let mut pages = PAGES.iter();

@@ -1,6 +1,7 @@
-//! `baton config from-ironic`: the `ironic.conf` files of an Ironic as a configuration of baton.
+//! `baton config from-ironic`: converts `ironic.conf` files to a configuration of baton.
 //!
-//! What baton does not take stays as a comment with the reason, without its value: that may be a password, and nobody needs it.
+//! An unsupported option becomes a comment with the reason. Its value is omitted, because it may be
+//! a password and is not needed.
 
 pub(crate) mod ini;
 
@@ -16,27 +17,27 @@ use baton_model::hardware::{HardwareType, Slot, general_interface, general_type,
 use ini::{Files, Line};
 use std::path::PathBuf;
 
-/// What became of the files.
+/// The result of the conversion.
 #[derive(Debug)]
 pub struct FromIronic {
     /// The configuration, in TOML.
     pub toml: String,
-    /// How many options baton takes.
+    /// The number of converted options.
     pub taken: usize,
-    /// How many it does not.
+    /// The number of options that were not converted.
     pub left: usize,
 }
 
-/// One option of the result: a line of TOML, and what there is to say about it.
+/// One option of the result: its line of TOML if it was converted, and a comment about it.
 struct Row {
     assignment: Option<String>,
     note: Option<String>,
 }
 
-/// Converts files, of which later ones count more, as for Ironic's `--config-file`.
+/// Converts files. Later files override earlier ones, as with Ironic's `--config-file`.
 ///
 /// # Errors
-/// What cannot be read or is no `ironic.conf`, by its line.
+/// An unreadable file, or the lines that are not valid `ironic.conf` syntax.
 pub fn from_ironic(paths: &[PathBuf]) -> Result<FromIronic, ConfigErrors> {
     let read = |path: &PathBuf| Ok((path.display().to_string(), file::read(path)?));
     let files = paths.iter().map(read).collect::<Result<Vec<_>, _>>();
@@ -75,7 +76,7 @@ fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
         push(&mut toml, format_args!("\n{mark}[{name}]\n"));
         for Row { assignment, note } in rows {
             if let Some(note) = note {
-                // One line, whatever stands in the file.
+                // Keep the comment on one line, whatever the input file contains.
                 let note = note.replace(char::is_control, " ");
                 push(&mut toml, format_args!("# {note}\n"));
             }
@@ -136,8 +137,9 @@ fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str
     }
 }
 
-/// Names of hardware types and interfaces that are a maker's become the general ones, which imported nodes get. Lists also keep
-/// those that baton has, because clients enrol nodes with them.
+/// Replaces vendor-specific hardware types and interfaces with the generic ones, which imported
+/// nodes get. Lists also keep the vendor names that baton supports, because clients enrol nodes
+/// with them.
 fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
     let slot = Slot::ALL.into_iter().find(|slot| {
         let name = slot.as_str();
@@ -166,7 +168,7 @@ fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
         own.into_iter().chain(found).map(Raw::from)
     };
     let raw = match raw {
-        // A default has to fit the general hardware types too.
+        // A default interface must also work with the generic hardware types.
         Raw::Text(name) => find(&name, name == "redfish-https")
             .next()
             .unwrap_or(Raw::Unset),

@@ -1,6 +1,6 @@
-//! Options that Ironic has and baton refuses, each with the text that says what to use instead.
+//! Options that Ironic has and baton refuses, each with a text that names the alternative.
 //!
-//! They stand in `config/ironic-options.txt`, whose first lines explain its format.
+//! They are listed in `config/ironic-options.txt`, whose first lines explain its format.
 
 const TABLE: &str = include_str!("../ironic-options.txt");
 
@@ -13,7 +13,8 @@ pub fn refused() -> impl Iterator<Item = (&'static str, impl Iterator<Item = &'s
         .map(|(text, names)| (text, names.split_whitespace()))
 }
 
-/// What to use instead of this option of Ironic; `None` if Ironic has no such option, or baton has it too.
+/// What to use instead of this option of Ironic; `None` if Ironic has no such option, or baton has
+/// it too.
 pub(crate) fn instead_of(section: &str, key: &str) -> Option<&'static str> {
     let text_of = |wanted: String| {
         refused().find_map(|(text, mut names)| names.any(|name| name == wanted).then_some(text))

@@ -40,14 +40,15 @@ pub struct NotLive {
 }
 
 impl NotLive {
-    /// The code of the page that explains it.
+    /// Returns the error code for `baton explain`.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         ErrorCode("CFG-201")
     }
 }
 
-/// What changes from `old` to `new`. If one changed option needs a restart, nothing is applied.
+/// Returns the changes from `old` to `new`. If any changed option needs a restart, the whole change
+/// is refused.
 ///
 /// # Errors
 /// Every changed option that needs a restart, with the reason.

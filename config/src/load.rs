@@ -24,14 +24,15 @@ struct Loading {
 }
 
 impl Config {
-    /// The file that a command names; else the one of this computer's conductor, if the user may read it.
+    /// Returns the file named on the command line, or else `/etc/baton/baton.toml` if it is
+    /// readable.
     #[must_use]
     pub fn file(named: Option<&Path>) -> Option<&Path> {
         let usual = Path::new("/etc/baton/baton.toml");
         named.or_else(|| std::fs::File::open(usual).is_ok().then_some(usual))
     }
 
-    /// The configuration of this file (none: only defaults) under these variables.
+    /// Loads the configuration from a file, if given, and from the environment variables.
     ///
     /// # Errors
     /// All errors, not only the first one.
@@ -47,7 +48,7 @@ impl Config {
         }
     }
 
-    /// As [`Config::load`], of a text that came from `file`.
+    /// Like [`Config::load`], but parses `text`; `file` is the name for error messages.
     ///
     /// # Errors
     /// All errors, not only the first one.
@@ -61,7 +62,8 @@ impl Loading {
         let (in_file, problems) = file::parse(file, text);
         self.problems = problems;
         for mut source in [in_file, env.given().collect()] {
-            // Where an option is given with both names, the present one counts: it comes last.
+            // If an option is set under both its old and its current name, the current name is
+            // sorted last and wins.
             source.sort_by_key(|given| self.present_name(given).is_none());
             for given in source {
                 self.take(given);
@@ -70,7 +72,7 @@ impl Loading {
         self.finish()
     }
 
-    /// Section and name of an option that is given with a former name.
+    /// Returns the current section and key of an option that is set under an old name.
     fn present_name(&self, given: &Given) -> Option<(&'static str, &'static str)> {
         self.renamed.present(&given.section, &given.key)
     }

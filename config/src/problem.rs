@@ -1,4 +1,5 @@
-//! The errors that a configuration can have, each with its place. All of them are reported together.
+//! The errors that a configuration can have, each with its location. All of them are reported
+//! together.
 
 use baton_model::error_code::ErrorCode;
 use std::fmt;
@@ -29,7 +30,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// One error.
+/// One error in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// The file could not be read.
@@ -83,15 +84,15 @@ pub enum Problem {
     /// Options that contradict each other.
     #[error("{place}: {reason}")]
     Contradiction {
-        /// Where the last one of them was set.
+        /// Where the last of the options was set.
         place: Place,
-        /// Which options, and what must hold.
+        /// A message that names the options and the condition that they must meet.
         reason: String,
     },
 }
 
 impl Problem {
-    /// The code of the page that explains it.
+    /// Returns the error code for `baton explain`.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
@@ -108,7 +109,7 @@ impl Problem {
 /// All errors of a configuration, in the order of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigErrors {
-    /// At least one.
+    /// The errors; there is at least one.
     pub problems: Vec<Problem>,
 }
 

@@ -1,9 +1,10 @@
-//! Options that have got another name or section. The former name keeps working, with a warning.
+//! Options that were renamed or moved to another section. The old name keeps working, with a
+//! warning.
 
-/// Former name and present name, as `section.option`. A row stays forever.
+/// Old and current name, as `section.option`. Never remove a row.
 const RENAMED: &[(&str, &str)] = &[];
 
-/// A table of former and present names.
+/// A table of old and current option names.
 #[derive(Clone, Copy)]
 pub(crate) struct Renamed(pub(crate) &'static [(&'static str, &'static str)]);
 
@@ -14,7 +15,7 @@ impl Default for Renamed {
 }
 
 impl Renamed {
-    /// The present section and name of an option that has another one now.
+    /// Returns the current section and key of a renamed option.
     pub(crate) fn present(self, section: &str, key: &str) -> Option<(&'static str, &'static str)> {
         let name = format!("{section}.{key}");
         let (_, present) = self.0.iter().find(|(former, _)| *former == name)?;
@@ -22,7 +23,7 @@ impl Renamed {
     }
 }
 
-/// Former name and present name of each renamed option, as `section.option`.
+/// Returns the old and current name of each renamed option, as `section.option`.
 pub fn renamed() -> impl Iterator<Item = (&'static str, &'static str)> {
     RENAMED.iter().copied()
 }

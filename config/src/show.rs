@@ -6,7 +6,8 @@ use crate::problem::Place;
 use std::fmt::Write as _;
 
 impl Config {
-    /// The effective configuration as TOML. It parses to the same values, except that credentials show as `***`.
+    /// The effective configuration as TOML. It parses to the same values, except that credentials
+    /// show as `***`.
     #[must_use]
     pub fn show(&self) -> String {
         let mut out = String::new();

@@ -2,7 +2,8 @@
 
 use strsim::osa_distance;
 
-/// The candidate with the smallest edit distance to `name`, if there is at most one edit per three characters.
+/// The candidate with the smallest edit distance to `name`, if there is at most one edit per three
+/// characters.
 #[must_use]
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lower = name.to_lowercase();

@@ -1,5 +1,5 @@
-//! The file that `[ironic_networking] switch_config_file` names. It has Ironic's format: INI, with a section `[switch:NAME]` for each
-//! switch (`networking/switch_drivers/driver_adapter.py`).
+//! The file that `[ironic_networking] switch_config_file` names. It has Ironic's format: INI, with
+//! a section `[switch:NAME]` for each switch (`networking/switch_drivers/driver_adapter.py`).
 
 use crate::from_ironic::ini::{Files, Line};
 use crate::option::kinds::Vlans;
@@ -24,26 +24,28 @@ section! {
     username: String = "";
     /// The password of this user.
     password: Option<Secret<String>> = Nothing;
-    /// What ports have as `switch_id`.
+    /// The MAC address that ports have as `switch_id`.
     mac_address: Option<String> = Nothing;
     /// The VLAN of idle machines, if there is no `idle_network`.
     native_vlan: Option<u16> = Nothing, range(1, 4094);
-    /// In place of `[ironic_networking] allowed_vlans`.
+    /// Overrides `[ironic_networking] allowed_vlans`.
     allowed_vlans: Option<Vlans> = Nothing;
-    /// CA certificates that the certificate of the switch is checked with. Unset: those of the system.
+    /// CA certificates that the certificate of the switch is checked with. Unset: those of the
+    /// system.
     cafile: Option<PathBuf> = Nothing;
     /// Accept any certificate.
     insecure: bool = false;
-    /// The media type of requests and answers, for a switch that wants another one than RFC 8040.
+    /// The media type of requests and responses, for a switch that differs from RFC 8040.
     content_type: String = "application/yang-data+json";
-    /// The switch has the untagged VLAN of a trunk in `access-vlan`, not in `native-vlan`, as SONiC does.
+    /// The switch has the untagged VLAN of a trunk in `access-vlan`, not in `native-vlan`, as SONiC
+    /// does.
     trunk_uses_access_vlan: bool = false;
 }
 
-/// The switches by their names.
+/// Reads the file, and returns the switches by name.
 ///
 /// # Errors
-/// The first thing that an operator has to change.
+/// A message for the operator about the first error.
 pub fn read(path: &Path) -> Result<BTreeMap<String, SwitchSection>, String> {
     let name = path.display().to_string();
     let text = file::read(path).map_err(|problem| problem.to_string())?;
@@ -62,7 +64,7 @@ pub fn read(path: &Path) -> Result<BTreeMap<String, SwitchSection>, String> {
 
 fn set(switch: &mut SwitchSection, line: &Line) -> Result<(), String> {
     match (&*line.key, &*line.value.to_ascii_lowercase()) {
-        // What Ironic needs for the same switch.
+        // Accepted and ignored: Ironic needs these options for the same switch.
         ("driver_type", _) | ("device_type", "restconf_openconfig") | ("persist", "false") => {
             Ok(())
         }

@@ -1,7 +1,8 @@
-//! Certificates and keys from the files that options name, and whom TLS clients trust.
+//! Reads certificates and keys from the files that options name, and builds the trust settings of
+//! TLS clients.
 //!
-//! Which side checks what is decided where the connection is made. rustls has one crypto provider in this build, ring
-//! (`deny.toml` sees to it), so nobody has to name one.
+//! The code that makes a connection decides what each side verifies. rustls has only one crypto
+//! provider in this build, ring (`deny.toml` enforces that), so callers need not select one.
 
 use rustls::client::WantsClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -12,7 +13,8 @@ use rustls::{ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Where distributions keep the CA certificates that their administrator manages: Debian, Fedora, SUSE, Alpine.
+/// Where distributions keep the CA certificates that their administrator manages: Debian, Fedora,
+/// SUSE, Alpine.
 pub const SYSTEM_BUNDLES: &[&str] = &[
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -23,30 +25,30 @@ pub const SYSTEM_BUNDLES: &[&str] = &[
 /// Why a certificate or a key cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    /// A file is missing or holds no such thing.
+    /// A file is missing or does not contain the expected PEM item.
     #[error("could not read the {what} in {}", path.display())]
     File {
-        /// What was looked for.
+        /// The expected item, such as `private key`.
         what: &'static str,
-        /// Where.
+        /// The file.
         path: PathBuf,
-        /// What went wrong.
+        /// The error in reading or parsing the file.
         #[source]
         source: pem::Error,
     },
-    /// rustls does not take it.
+    /// rustls rejects the certificate.
     #[error("the certificate in {} cannot be used", path.display())]
     Unusable {
         /// The certificate.
         path: PathBuf,
-        /// rustls's complaint.
+        /// The error of rustls.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
 }
 
 impl CertificateError {
-    /// For what rustls does not take.
+    /// Creates the error for a certificate that rustls rejects.
     pub fn unusable(
         path: &Path,
         source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -84,7 +86,8 @@ pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, CertificateErr
     PrivateKeyDer::from_pem_file(path).map_err(file("private key", path))
 }
 
-/// The CA certificates in a PEM file. Those that rustls cannot read are left out, as long as one remains.
+/// Reads the CA certificates in a PEM file. Skips certificates that rustls cannot parse, but at
+/// least one must remain.
 ///
 /// # Errors
 /// [`CertificateError`].
@@ -100,7 +103,7 @@ pub fn authorities(path: &Path) -> Result<RootCertStore, CertificateError> {
     }
 }
 
-/// The CA certificates of this system; none where none are installed.
+/// Returns the CA certificates of this system; the store is empty if none are installed.
 #[must_use]
 pub fn system_authorities() -> RootCertStore {
     let mut bundles = SYSTEM_BUNDLES.iter().map(Path::new);
@@ -108,10 +111,11 @@ pub fn system_authorities() -> RootCertStore {
     found.unwrap_or_else(RootCertStore::empty)
 }
 
-/// A client's settings but for its own certificate.
+/// A client configuration that lacks only the client certificate.
 type Trust = ConfigBuilder<ClientConfig, WantsClientCert>;
 
-/// Accepts the servers that an authority in `cafile` has signed, or one of this system; with `insecure` every one.
+/// Starts a client configuration that trusts the CAs in `cafile`, or else those of the system. With
+/// `insecure` it accepts any certificate.
 ///
 /// # Errors
 /// [`CertificateError`] if the file cannot be used.
@@ -126,14 +130,15 @@ pub fn client(cafile: Option<&Path>, insecure: bool) -> Result<Trust, Certificat
     }))
 }
 
-/// Accepts the servers that one of these authorities has signed.
+/// Starts a client configuration that trusts these CAs.
 #[must_use]
 pub fn trusting(roots: RootCertStore) -> Trust {
     ClientConfig::builder().with_root_certificates(roots)
 }
 
-/// Accepts every certificate. It checks no signature either: whoever may show any certificate can sign with its key, and rustls could
-/// not read the certificates of some old BMCs.
+/// Accepts every certificate. It does not verify handshake signatures either: an attacker who may
+/// present any certificate can also sign with its key, and rustls cannot parse the certificates of
+/// some old BMCs.
 #[derive(Debug)]
 pub struct AnyCertificate;
 
@@ -173,7 +178,7 @@ impl ServerCertVerifier for AnyCertificate {
     }
 }
 
-/// How the URLs of a listener begin that has a certificate, or none.
+/// Returns the URL scheme of a listener with or without a certificate.
 #[must_use]
 pub const fn scheme(has_certificate: bool) -> &'static str {
     if has_certificate { "https" } else { "http" }

@@ -46,7 +46,7 @@ impl Config {
         enabled
     }
 
-    /// Whether the compute service hears of power changes.
+    /// Whether power events are sent to Nova.
     #[must_use]
     pub const fn tells_compute(&self) -> bool {
         let nova = &self.nova;
@@ -121,7 +121,8 @@ impl Config {
         }
     }
 
-    /// What nodes can use without naming it themselves.
+    /// Returns which resources and services the configuration provides to all nodes, such as a
+    /// default kernel.
     #[must_use]
     pub fn provided(&self) -> Provided {
         Provided {
@@ -137,13 +138,15 @@ impl Config {
         }
     }
 
-    /// The login for the image service: that of `[glance]`, else that of `[nova]` with what `[glance]` says besides.
+    /// Returns the login for the image service: that of `[glance]`, or else the credentials of
+    /// `[nova]` with the endpoint options of `[glance]`.
     #[must_use]
     pub fn image_login(&self) -> Option<Login> {
         self.login_or_novas(self.glance.login(), &GlanceSection::default().login())
     }
 
-    /// The login for Swift, found like that for images; `None` if nothing is kept there.
+    /// Returns the login for Swift, chosen as in `image_login`; `None` if nothing is stored in
+    /// Swift.
     #[must_use]
     pub fn swift_login(&self) -> Option<Login> {
         let login = self.login_or_novas(self.swift.login(), &SwiftSection::default().login());
@@ -155,7 +158,8 @@ impl Config {
             || self.deploy.configdrive_use_object_store && self.s3.bucket_url.is_none()
     }
 
-    /// The login for the network service, found like that for images; `None` if nobody connects machines.
+    /// Returns the login for the network service, chosen as in `image_login`; `None` if `[neutron]`
+    /// has neither a login nor a network.
     #[must_use]
     pub fn network_login(&self) -> Option<Login> {
         let neutron = &self.neutron;
@@ -174,7 +178,7 @@ impl Config {
             .flatten()
     }
 
-    /// The login for the block storage service, found like that for images.
+    /// Returns the login for the block storage service, chosen as in `image_login`.
     #[must_use]
     pub fn volume_login(&self) -> Option<Login> {
         self.login_or_novas(self.cinder.login(), &CinderSection::default().login())
@@ -200,7 +204,7 @@ impl Config {
         })
     }
 
-    /// Where machines fetch files from this conductor, without a slash at the end.
+    /// Returns the URL at which machines fetch files from this conductor, without a trailing slash.
     #[must_use]
     pub fn files_url(&self) -> Option<Box<str>> {
         let listen = self.deploy.listen?;
@@ -259,8 +263,9 @@ impl Config {
             .map_or(Duration::MAX, |interval| interval * intervals)
     }
 
-    /// How power events are sent. Before a conductor sends an event that another one may have sent, it waits for the timeout of a
-    /// request and the duration of a session, plus some time for a replica that is behind.
+    /// Returns the settings for sending power events. Before a conductor sends an event that
+    /// another conductor may have sent, it waits for the timeout of a request and the duration of a
+    /// session, plus some time for a replica that is behind.
     #[must_use]
     pub fn outbox_settings(&self) -> OutboxSettings {
         let notifier = &self.notifier;
@@ -284,7 +289,7 @@ impl Config {
         }
     }
 
-    /// The settings of the sync pool. Those without an option keep their defaults.
+    /// Returns the settings of the sync pool. Settings without an option keep their defaults.
     #[must_use]
     pub fn pool_settings(&self) -> PoolSettings {
         let pool = &self.sync_pool;
@@ -345,7 +350,7 @@ mod tests {
         let config = Config::default();
         assert_eq!(config.enabled(), Enabled::default());
         let mut knobs = config.node_knobs();
-        // Only a hook reads them, and none is set.
+        // Only the hook `cpu-capabilities` reads these, and no hook is enabled by default.
         knobs.inspection.cpu_capabilities.clear();
         assert_eq!(knobs, Knobs::default());
         assert_eq!(config.block_prefix(), BlockPrefix::default());

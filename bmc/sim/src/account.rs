@@ -6,7 +6,7 @@ use baton_model::secret::Secret;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One user.
+/// A user account of a BMC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {
     /// The name; IPMI allows the empty one.
@@ -29,17 +29,17 @@ impl Account {
     }
 }
 
-/// The rule of a lockout: after so many bad logins in a row nobody gets in for this long, and each try while locked
-/// starts the time anew.
+/// A lockout policy: after `after` consecutive failed logins, all logins are refused for `length`.
+/// Each attempt during the lockout restarts that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lockout {
-    /// Bad logins until the lock closes; at least 1.
+    /// Number of consecutive failed logins that starts the lockout; at least 1.
     pub after: u32,
-    /// How long it stays closed, counted from the last try.
+    /// Duration of the lockout, counted from the last attempt.
     pub length: Duration,
 }
 
-/// Counts bad logins and says whether the door is locked.
+/// Counts failed logins and tracks whether logins are locked out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Guard {
     bad: u32,
@@ -47,7 +47,8 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// A login is about to be checked. False while locked; the try re-arms the lock.
+    /// Whether a login may be attempted. An attempt during a lockout returns false and restarts the
+    /// lockout.
     pub fn admits(&mut self, now: Mono, rule: Option<Lockout>) -> bool {
         let Some(rule) = rule else {
             *self = Self::default();
@@ -66,7 +67,7 @@ impl Guard {
         }
     }
 
-    /// A login was refused for its name or password.
+    /// Records a login that failed because of its name or password.
     pub fn bad(&mut self, now: Mono, rule: Option<Lockout>) {
         let Some(rule) = rule else { return };
         self.bad = self.bad.saturating_add(1);
@@ -75,12 +76,12 @@ impl Guard {
         }
     }
 
-    /// A login succeeded.
+    /// Records a successful login.
     pub const fn good(&mut self) {
         self.bad = 0;
     }
 
-    /// Until when the door stays locked if nobody tries.
+    /// Returns when the current lockout ends, provided that there is no further attempt.
     #[must_use]
     pub fn locked_until(&self, now: Mono) -> Option<Mono> {
         self.locked_until.filter(|until| now < *until)

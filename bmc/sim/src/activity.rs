@@ -1,14 +1,14 @@
-//! What a simulated machine did besides changing its power: boots, steps of the agent, virtual
-//! media and jobs of the BMC.
+//! The log of a simulated machine's events other than power changes: boots, agent steps, virtual
+//! media and BMC jobs.
 //!
-//! Tests prove from here that a disk was erased or that a job was sent once, whatever the conductor
-//! has recorded. Power has its own [`Journal`](crate::journal::Journal) on the same clock.
+//! Tests use it to prove that a disk was erased or that a job was sent once, independently of the
+//! conductor's records. Power has its own [`Journal`](crate::journal::Journal) on the same clock.
 
 use baton_model::env::Mono;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// What a machine has booted from.
+/// The device that a machine booted from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Device {
@@ -26,14 +26,14 @@ pub enum Device {
 pub enum Event {
     /// The machine began to boot.
     Boot {
-        /// From where.
+        /// The boot device.
         device: Device,
     },
     /// The agent has found its node.
     AgentStarted {
-        /// What it authenticates its heartbeats with.
+        /// The token that authenticates the agent's heartbeats.
         token: String,
-        /// Where it takes commands.
+        /// The URL of the agent's command API.
         url: String,
     },
     /// The agent began a step.
@@ -56,19 +56,19 @@ pub enum Event {
     JobReceived {
         /// The firmware, such as `bios-2.0`, or the request to the RAID controller.
         job: String,
-        /// Whether the BMC made a task of it.
+        /// Whether the BMC created a task for the request.
         accepted: bool,
     },
     /// The BMC could not fetch the file of the job, and installs nothing.
     JobNotFetched {
-        /// As it was received.
+        /// The job, as in `JobReceived`.
         job: String,
     },
-    /// The BMC began to write.
+    /// The BMC began to apply the job.
     JobRunning {
-        /// As it was received.
+        /// The job, as in `JobReceived`.
         job: String,
-        /// How long it writes, unless the power changes.
+        /// How long the job runs, unless the power changes.
         for_ms: u64,
     },
 }
@@ -94,7 +94,7 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Keeps the last `room` entries.
+    /// Creates a log that keeps the last `capacity` entries.
     #[must_use]
     pub const fn new(room: u16) -> Self {
         Self {
@@ -104,7 +104,7 @@ impl Activity {
         }
     }
 
-    /// Appends an event, and drops the oldest one if there is no room.
+    /// Appends an event, and drops the oldest one if the log is full.
     pub fn write(&mut self, at: Mono, event: Event) {
         self.written += 1;
         self.ring.push_back(Entry {

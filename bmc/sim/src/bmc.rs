@@ -1,7 +1,9 @@
-//! One whole simulated BMC: its two faces over one core, with the injected faults between them and the wire.
+//! A complete simulated BMC: an IPMI and a Redfish front end over a shared `Core`, with fault
+//! injection between them and the network.
 //!
-//! Pure as well: sockets are in [`super::farm`], simulated time in the chaos harness. Whoever drives it carries out
-//! the [`Reaction`]: waits, sends, keeps silent or breaks the connection.
+//! This module does no I/O: sockets are in [`super::farm`], simulated time is in the chaos harness.
+//! The caller carries out the [`Reaction`]: it waits, sends, sends nothing or closes the
+//! connection.
 
 use super::account::{Account, Guard};
 use super::activity::Activity;
@@ -24,17 +26,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A lost TCP segment comes again after about this long (Linux: the minimum retransmission timeout).
+/// A lost TCP segment is retransmitted after about this long (Linux: the minimum retransmission
+/// timeout).
 pub const TCP_RETRANSMIT: Duration = Duration::from_millis(200);
 
-/// What a new BMC is made from.
+/// The settings from which a BMC is created.
 #[derive(Clone, Debug)]
 pub struct Blueprint {
     /// The users.
     pub accounts: Arc<[Account]>,
     /// The IPMI key K_G.
     pub kg: Option<Arc<[u8]>>,
-    /// Whose firmware it imitates.
+    /// The vendor firmware to imitate.
     pub personality: &'static Personality,
     /// Session limits.
     pub limits: Limits,
@@ -48,20 +51,20 @@ pub struct Blueprint {
     pub seed: u64,
 }
 
-/// What the driver of a BMC has to do.
+/// The network action that the caller must take after a BMC has handled a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reaction<T> {
-    /// Send this after this long.
+    /// Send this response after this delay.
     Answer(T, Duration),
-    /// Send the beginning of this after this long and break off.
+    /// After this delay, send the beginning of this response and close the connection.
     Cut(T, Duration),
-    /// Say nothing, and keep a connection open.
+    /// Send nothing, and keep the connection open.
     Silence,
-    /// Say nothing and break the connection.
+    /// Send nothing and close the connection.
     Hangup,
 }
 
-/// What a machine boots from.
+/// The source that a machine boots from, if not its disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootSource {
     /// The image in its virtual drive.
@@ -70,18 +73,18 @@ pub enum BootSource {
     Network,
 }
 
-/// The BMC.
+/// A simulated BMC with its machine.
 pub struct Bmc {
-    /// What both faces share.
+    /// The state shared by the IPMI and Redfish front ends.
     pub core: Core,
     ipmi: IpmiFace,
-    /// When it has carried out all IPMI requests that have come.
+    /// The time at which all IPMI requests received so far will have been processed.
     ipmi_free_at: Mono,
     pub(crate) redfish: RedfishFace,
 }
 
 impl Bmc {
-    /// A BMC fresh from power-on.
+    /// Creates a BMC in its state after power-on.
     #[must_use]
     pub fn new(number: u32, blueprint: &Blueprint) -> Self {
         Self {
@@ -108,7 +111,7 @@ impl Bmc {
         }
     }
 
-    /// The same with Redfish as it was recorded.
+    /// Makes the BMC replay the recorded Redfish responses in `tree`.
     #[must_use]
     pub fn playing(mut self, tree: Arc<Tree>) -> Self {
         self.redfish.recorded = Some(Recorded::new(tree).into());
@@ -117,8 +120,8 @@ impl Bmc {
 
     // --- IPMI -----------------------------------------------------------------------------------
 
-    /// Takes a datagram. On [`Reaction::Answer`] the bytes to send are in `out`, which the caller hands in empty;
-    /// `clear` is scratch room.
+    /// Handles an IPMI datagram. On [`Reaction::Answer`] the bytes to send are in `out`, which must
+    /// be empty on entry. `clear` is a scratch buffer.
     pub fn datagram(
         &mut self,
         now: Mono,
@@ -169,7 +172,7 @@ impl Bmc {
 
     // --- Redfish --------------------------------------------------------------------------------
 
-    /// Takes an HTTP request.
+    /// Handles an HTTP request.
     pub fn request(&mut self, now: Mono, request: &Request<'_>) -> Reaction<Answer> {
         let core = &mut self.core;
         core.counters.requests += 1;
@@ -198,7 +201,8 @@ impl Bmc {
         Reaction::Answer(answer, delay)
     }
 
-    /// What the machine boots from now, unless from its disk. What was chosen for one boot is forgotten.
+    /// Returns the source of the current boot, or `None` for the disk. Consumes a one-time boot
+    /// override.
     pub fn boots_from(&mut self, now: Mono) -> Option<BootSource> {
         let redfish = &mut self.redfish;
         if let Some(recorded) = &mut redfish.recorded {
@@ -257,13 +261,13 @@ impl Bmc {
         }
     }
 
-    /// Ends every session, as a firmware bug or an impatient operator does.
+    /// Ends every session, as a firmware bug or an operator might.
     pub fn end_sessions(&mut self) {
         self.ipmi.forget_sessions();
         self.redfish.sessions.clear();
     }
 
-    /// Changes the power behind everybody's back.
+    /// Changes the power state at once, without a command to the BMC.
     pub fn force_power(&mut self, now: Mono, on: bool) {
         self.core.machine.force(now, on, Origin::BEHIND_THE_BACK);
     }
@@ -279,13 +283,13 @@ impl Bmc {
         self.core.guard = Guard::default();
     }
 
-    /// The IPMI face, to look at.
+    /// Returns the IPMI front end.
     #[must_use]
     pub const fn ipmi(&self) -> &IpmiFace {
         &self.ipmi
     }
 
-    /// The Redfish face, to look at.
+    /// Returns the Redfish front end.
     #[must_use]
     pub const fn redfish(&self) -> &RedfishFace {
         &self.redfish
@@ -297,7 +301,7 @@ fn chance(core: &mut Core, kind: FaultKind) -> bool {
     core.draw.happens(fraction)
 }
 
-/// Turns an answer into noise of a length of its own.
+/// Replaces a response with random bytes of a random length.
 fn scramble(core: &mut Core, bytes: &mut Vec<u8>) {
     let length = usize::try_from(core.draw.below(96)).unwrap_or(0) + 1;
     bytes.clear();

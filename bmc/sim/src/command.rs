@@ -1,4 +1,4 @@
-//! `baton bmc-sim`: the options of a farm on the command line, and what its user is told.
+//! `baton bmc-sim`: the command-line options of a farm, and the summary printed at start.
 
 use crate::redfish::personality::{self, Personality};
 use crate::redfish::tree::Tree;
@@ -76,12 +76,12 @@ pub struct BmcSimArgs {
         requires = "switch_packets"
     )]
     switch_queue: u32,
-    /// Program that runs while a machine is on, with its number, its MAC address, and what it boots from: `disk`, `network`, or the
-    /// URL of the image in its virtual drive.
+    /// Program that runs while a machine is on, with its number, its MAC address, and what it boots
+    /// from: `disk`, `network`, or the URL of the image in its virtual drive.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
-    /// Let machines boot what they are told, and run a simulated deploy agent in each ramdisk. The
-    /// agents listen on this address, which the conductors must reach.
+    /// Let machines boot from their configured boot device, and run a simulated deploy agent in
+    /// each ramdisk. The agents listen on this address, which the conductors must reach.
     #[arg(long, value_name = "ADDRESS", conflicts_with = "program")]
     agents: Option<IpAddr>,
     /// The `boot.ipxe` of a conductor, for machines that boot over the network. Can be repeated;
@@ -122,7 +122,7 @@ enum Power {
 }
 
 impl BmcSimArgs {
-    /// Starts the farm. The text says where everything listens.
+    /// Starts the farm, and returns it with a text that lists the listening addresses.
     ///
     /// # Errors
     /// As [`Farm::start`]; a farm without machines is refused too.
@@ -206,10 +206,10 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
     })
 }
 
-/// The firmware of this name.
+/// Returns the firmware personality with this name.
 ///
 /// # Errors
-/// There is none; the text lists those that there are.
+/// The name is unknown; the message lists the valid names.
 pub fn personality(name: &str) -> Result<&'static Personality, String> {
     personality::named(name).ok_or_else(|| {
         let known: Vec<_> = personality::ALL.iter().map(|one| one.name).collect();
@@ -217,7 +217,7 @@ pub fn personality(name: &str) -> Result<&'static Personality, String> {
     })
 }
 
-/// A line for each thing that was started, and how to leave.
+/// Returns the start-up summary: a line for each kind of listener, and how to stop the farm.
 fn describe(farm: &Farm, credentials: &str) -> String {
     let machines: Vec<_> = farm.machines().collect();
     let mut lines = vec![format!(

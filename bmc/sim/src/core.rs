@@ -1,4 +1,5 @@
-//! What the IPMI and the Redfish face of one simulated BMC share: the machine, its users, faults, limits, counters.
+//! The state that the IPMI and Redfish front ends of one simulated BMC share: the machine, users,
+//! faults, limits and counters.
 
 use super::account::{Account, Guard};
 use super::activity::Activity;
@@ -15,21 +16,22 @@ use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many sessions a BMC has and how long an idle one lives.
+/// A BMC's maximum numbers of sessions, and their idle timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// IPMI sessions, those being opened included.
+    /// Maximum number of IPMI sessions, including those being opened.
     pub ipmi_sessions_max: u16,
     /// An IPMI session without traffic ends after this long (IPMI 2.0 §6.12.15: 60 s, ±3 s).
     pub ipmi_idle: Duration,
-    /// Redfish sessions.
+    /// Maximum number of Redfish sessions.
     pub redfish_sessions_max: u16,
     /// A Redfish session without traffic ends after this long.
     pub redfish_idle: Duration,
 }
 
 impl Default for Limits {
-    /// 16 IPMI sessions of 60 s (freeipmi and OpenBMC allow about as many), 16 Redfish sessions of 30 min.
+    /// 16 IPMI sessions of 60 s (freeipmi and OpenBMC allow about as many), 16 Redfish sessions of
+    /// 30 min.
     fn default() -> Self {
         Self {
             ipmi_sessions_max: 16,
@@ -41,8 +43,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// These limits, but for what is known of the vendor whose BMC is played: no more sessions than it holds, and none
-    /// idle for longer than it allows.
+    /// Lowers the Redfish session limit and idle timeout to those of the simulated vendor, where
+    /// they are known.
     #[must_use]
     pub fn played_by(mut self, personality: &Personality) -> Self {
         if let Some(vendor) = Vendor::named(personality.file) {
@@ -55,14 +57,14 @@ impl Limits {
     }
 }
 
-/// What a BMC saw and did, since the start or the last reset of the counters.
+/// A BMC's statistics, since the start or the last reset of the counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counters {
     /// IPMI datagrams that arrived.
     pub datagrams: u64,
     /// IPMI datagrams sent back.
     pub answers: u64,
-    /// IPMI datagrams that made no sense, were replayed, or belonged to no session.
+    /// IPMI datagrams that were malformed, were replayed, or belonged to no session.
     pub strays: u64,
     /// HTTP requests that arrived.
     pub requests: u64,
@@ -82,15 +84,15 @@ pub struct Counters {
     pub logins: u64,
     /// Logins refused for their name or password.
     pub logins_refused: u64,
-    /// Logins refused because the door was locked.
+    /// Logins refused because of a lockout.
     pub logins_locked: u64,
     /// Sessions closed by their owner.
     pub sessions_closed: u64,
     /// Sessions ended because they were idle.
     pub sessions_expired: u64,
-    /// Sessions refused because there was no room.
+    /// Sessions refused because the session limit was reached.
     pub sessions_refused: u64,
-    /// Questions and answers that an injected fault or the switch swallowed.
+    /// Requests and responses that an injected fault or the switch dropped.
     pub swallowed: u64,
 }
 
@@ -117,12 +119,13 @@ impl Counters {
     }
 }
 
-/// When power reads were answered and power commands taken, since the start or the last reset of the counters.
+/// The times of the first and last power read or power command, since the start or the last reset
+/// of the counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contacts {
-    /// The first one.
+    /// Time of the first read or command.
     pub first: Option<Mono>,
-    /// The newest one.
+    /// Time of the latest read or command.
     pub last: Option<Mono>,
 }
 
@@ -138,37 +141,37 @@ impl Contacts {
 pub struct Core {
     /// The number of the machine in its farm, from 0.
     pub number: u32,
-    /// The machine.
+    /// The machine that this BMC controls.
     pub machine: Machine,
-    /// What it did besides changing its power.
+    /// The machine's events other than power changes.
     pub activity: Activity,
-    /// Who may log in.
+    /// The accounts that may log in.
     pub accounts: Arc<[Account]>,
     /// The BMC key K_G of IPMI, if this BMC has one.
     pub kg: Option<Arc<[u8]>>,
     /// Counts bad logins.
     pub guard: Guard,
-    /// Whose firmware this BMC imitates.
+    /// The vendor firmware that this BMC imitates.
     pub personality: &'static Personality,
-    /// What is wrong with it.
+    /// The injected faults.
     pub faults: Faults,
     pub(crate) log: EventLog,
     /// Session limits.
     pub limits: Limits,
-    /// What it saw.
+    /// Request and session statistics.
     pub counters: Counters,
-    /// When it was spoken to.
+    /// Times of the first and last power read or command.
     pub contacts: Contacts,
-    /// Until then it refuses to switch the machine on.
+    /// The BMC refuses to switch the machine on before this time.
     pub rests_until: Mono,
     /// The port of its SSH server, if it has one.
     pub ssh_port: Option<u16>,
-    /// Its chance.
+    /// The BMC's random number generator.
     pub draw: Draw,
 }
 
 impl Core {
-    /// What the BMC reports, lies included.
+    /// Returns the power state that the BMC reports, which an injected fault may falsify.
     pub fn reported(&mut self, now: Mono) -> PowerReading {
         self.counters.power_reads += 1;
         self.contacts.note(now);
@@ -178,7 +181,8 @@ impl Core {
         }
     }
 
-    /// Takes a power command to the machine, unless the BMC only pretends.
+    /// Passes a power command to the machine, unless an injected fault makes the BMC ignore or
+    /// refuse it.
     pub fn command(&mut self, now: Mono, action: PowerAction, origin: Origin) -> Outcome {
         self.counters.power_commands += 1;
         self.contacts.note(now);
@@ -196,13 +200,13 @@ impl Core {
         outcome
     }
 
-    /// Whether the BMC fails at the next question.
+    /// Decides at random whether the next request fails with an injected internal error.
     pub fn stumbles(&mut self) -> bool {
         let fraction = self.faults.fraction(FaultKind::InternalError);
         self.draw.happens(fraction)
     }
 
-    /// A login is about to be checked; false if the door is locked.
+    /// Whether a login may be attempted; false during a lockout.
     pub fn admits(&mut self, now: Mono) -> bool {
         let admitted = self.guard.admits(now, self.faults.lockout());
         if !admitted {
@@ -211,13 +215,13 @@ impl Core {
         admitted
     }
 
-    /// A login was refused.
+    /// Records a failed login.
     pub fn bad_login(&mut self, now: Mono) {
         self.counters.logins_refused += 1;
         self.guard.bad(now, self.faults.lockout());
     }
 
-    /// A login succeeded.
+    /// Records a successful login.
     pub const fn good_login(&mut self) {
         self.counters.logins += 1;
         self.guard.good();

@@ -1,7 +1,9 @@
-//! Seeded chance for the simulator. Every simulated BMC has its own stream, split off by its number, so that a draw
-//! of one never shifts the draws of another, and the same seed gives the same session ids, losses and delays.
+//! Seeded random numbers for the simulator. Every simulated BMC has its own stream, derived from
+//! its number, so that BMCs do not affect each other's numbers, and the same seed gives the same
+//! session ids, losses and delays.
 
-/// A small seeded generator (SplitMix64). Good enough to spread and to lose packets; never for real secrets.
+/// A small seeded generator (SplitMix64). Good enough for delays and packet loss; never use it for
+/// real secrets.
 #[derive(Clone, Debug)]
 pub struct Draw(u64);
 
@@ -9,7 +11,7 @@ pub struct Draw(u64);
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 impl Draw {
-    /// The stream number `lane` of `seed`.
+    /// Creates the generator for stream number `stream` of `seed`.
     #[must_use]
     pub const fn new(seed: u64, lane: u64) -> Self {
         Self(seed ^ lane.wrapping_add(1).wrapping_mul(GOLDEN))
@@ -34,7 +36,7 @@ impl Draw {
         }
     }
 
-    /// 16 fresh bytes.
+    /// Returns 16 random bytes.
     pub fn bytes16(&mut self) -> [u8; 16] {
         let mut out = [0; 16];
         let (low, high) = out.split_at_mut(8);
@@ -49,7 +51,7 @@ impl Draw {
         (self.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    /// Whether an event of probability `p` happens. Draws nothing for 0 and 1.
+    /// Whether an event of probability `p` happens. Consumes no random number if `p` is 0 or 1.
     pub fn happens(&mut self, p: f64) -> bool {
         if p <= 0.0 {
             false
@@ -60,7 +62,7 @@ impl Draw {
         }
     }
 
-    /// Uniform in `[0, below)`; zero for zero.
+    /// Returns a uniform number in `[0, below)`, or 0 if `below` is 0.
     pub const fn below(&mut self, below: u64) -> u64 {
         if below == 0 {
             0

@@ -1,14 +1,15 @@
-//! The event log of a simulated BMC, for both of its faces: an entry for each part that has broken.
+//! The event log of a simulated BMC, shared by IPMI and Redfish: an entry for each part that has
+//! failed.
 
 use crate::fault::Part;
 use baton_model::env::Mono;
 
-/// A full log takes no more entries. Their numbers fit into a byte.
+/// A full log accepts no more entries. The limit keeps entry numbers within one byte.
 const ENTRIES_MAX: usize = 200;
-/// Nobody has set the clock of the BMC. It starts on 1 January 2020.
+/// The clock of the BMC is never set; it starts on 1 January 2020.
 const CLOCK_START: u32 = 1_577_836_800;
 
-/// What broke, and when in seconds since 1970; the oldest first.
+/// The failed parts, each with its time in seconds since 1970; the oldest first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventLog(pub(crate) Vec<(Part, u32)>);
 

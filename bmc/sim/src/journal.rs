@@ -1,8 +1,9 @@
-//! What reached a simulated machine: each power command with who sent it, and each power edge with its cause.
+//! The power journal of a simulated machine: each power command with its sender, and each power
+//! edge (change) with its cause.
 //!
-//! Tests prove "no power edge that nobody asked for" from here, so edges are counted without bound even when the
-//! entries themselves have left the ring: a reader that compares [`Journal::edges`] with what it saw knows whether it
-//! missed one.
+//! Tests use it to prove that no unrequested power edge occurred. Edges are therefore still counted
+//! after their entries have left the ring buffer: a reader that compares [`Journal::edges`] with
+//! the entries it saw can detect a missed edge.
 
 use baton_model::env::Mono;
 use baton_model::machine::PowerAction;
@@ -11,7 +12,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// By which way something reached the machine.
+/// The channel through which a command or power change reached the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Via {
@@ -21,25 +22,26 @@ pub enum Via {
     Redfish,
     /// The simulator's control endpoint, as an ordinary command with the machine's own delays.
     Control,
-    /// Somebody pressed the button or the operating system shut down: at once, and nobody told the conductor.
+    /// The power button or a shutdown by the operating system: immediate, and without the
+    /// conductor's knowledge.
     BehindTheBack,
 }
 
-/// Who did it.
+/// The source of a command or power change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// By which way.
+    /// The channel.
     pub via: Via,
     /// The BMC user, where there is one.
     pub user: Option<Arc<str>>,
     /// The BMC session, where there is one; zero never occurs.
     pub session: Option<u32>,
-    /// The address it came from.
+    /// The client's address.
     pub remote: Option<SocketAddr>,
 }
 
 impl Origin {
-    /// Somebody at the machine itself.
+    /// The origin of a change made at the machine itself, without the BMC.
     pub const BEHIND_THE_BACK: Self = Self {
         via: Via::BehindTheBack,
         user: None,
@@ -62,25 +64,26 @@ pub enum Edge {
     Nmi,
 }
 
-/// What became of a command.
+/// The result of a power command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// It leads to an edge, now or after the machine's delay.
+    /// The command causes an edge, now or after the machine's delay.
     Started,
-    /// The machine was already there (or on its way); nothing happens.
+    /// The machine is already in that state or changing to it; nothing happens.
     AlreadyThere,
-    /// The machine is off, and this needs it on.
+    /// The machine is off, and the command requires it to be on.
     NeedsPower,
-    /// The BMC said yes and does nothing (an injected lie, or an operating system that ignores the soft-off).
+    /// The BMC acknowledged the command, but nothing happens (an injected fault, or an operating
+    /// system that ignores the soft-off).
     Ignored,
-    /// The BMC said no.
+    /// The BMC refused the command.
     Refused,
-    /// The BMC said "not now".
+    /// The BMC refused the command temporarily.
     Busy,
 }
 
-/// One line of the journal.
+/// An event in the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
     /// A command arrived.
@@ -94,11 +97,12 @@ pub enum What {
 pub struct Entry {
     /// Counts every entry of this machine, from 1.
     pub seq: u64,
-    /// When it happened on the farm's clock (an edge: when the power changed, not when it was asked for).
+    /// When it happened on the farm's clock. For an edge, this is when the power changed, not when
+    /// the change was requested.
     pub at: Mono,
-    /// What happened.
+    /// The command or edge.
     pub what: What,
-    /// Who did it.
+    /// The source of the event.
     pub origin: Origin,
 }
 
@@ -113,7 +117,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// An empty journal that keeps the last `room` entries. Allocates nothing yet.
+    /// Creates an empty journal that keeps the last `capacity` entries. Allocates nothing yet.
     #[must_use]
     pub const fn new(room: u16) -> Self {
         Self {
@@ -125,7 +129,7 @@ impl Journal {
         }
     }
 
-    /// Appends a line and lets the oldest go if there is no room.
+    /// Appends an entry, and drops the oldest one if the journal is full.
     pub fn write(&mut self, at: Mono, what: What, origin: Origin) {
         self.written += 1;
         match what {

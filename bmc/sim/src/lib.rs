@@ -1,22 +1,21 @@
 //! The BMC simulator: thousands of IPMI and Redfish BMCs in one process, on loopback.
 //!
-//! Three layers. [`machine`], [`ipmi`], [`redfish`] and [`bmc`] are pure: time, chance and bytes arrive as arguments,
-//! so the chaos harness drives them in simulated time. [`farm`] gives them sockets. [`control`] is the HTTP endpoint
-//! that sets faults, pulls the plug behind everybody's back and tells what each BMC saw.
+//! It has three layers. [`machine`], [`ipmi`], [`redfish`] and [`bmc`] do no I/O: time, the random
+//! seed and bytes are arguments, so the chaos harness drives them in simulated time. [`farm`]
+//! connects them to sockets. [`control`] is the HTTP endpoint that injects faults, changes power
+//! without a BMC command, and reports each BMC's counters.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! use baton_bmc_sim::{Farm, FarmConfig};
 //! let farm = Farm::start(FarmConfig { ipmi: 30, redfish: 30, ..FarmConfig::default() }).await?;
-//! for machine in farm.machines() {
-//!     let _addresses = (machine.ipmi, machine.redfish);
-//! }
+//! for machine in farm.machines() { let _addresses = (machine.ipmi, machine.redfish); }
 //! farm.stop().await;
 //! # Ok(()) }
 //! ```
 //!
-//! The codecs are the production ones; what a client bug and a simulator bug could have in common is caught by
-//! `ipmitool`, freeipmi and `sushy` as third parties in the tests.
+//! The simulator uses the production codecs. To catch bugs that baton's client and the simulator
+//! could share, the tests also use the third-party clients `ipmitool`, freeipmi and `sushy`.
 
 pub mod account;
 pub mod activity;

@@ -1,7 +1,9 @@
-//! One simulated machine: its power, the delays of its power supply and operating system, and its journal.
+//! One simulated machine: its power, the delays of its power supply and operating system, and its
+//! journal.
 //!
-//! Pure: time arrives as an argument, so the chaos harness drives it without sockets. Delayed changes are applied
-//! lazily by [`Machine::settle`], which dates each edge with the moment it was due, not the moment somebody looked.
+//! This module has no I/O or clock: time is an argument, so the chaos harness drives it without
+//! sockets. Delayed changes are applied lazily by [`Machine::settle`], which records each edge with
+//! the time at which it was due, not the time of the call.
 
 use super::journal::{Edge, Journal, Origin, Outcome, What};
 use baton_model::env::Mono;
@@ -14,7 +16,7 @@ use std::time::Duration;
 pub enum SoftOff {
     /// Shuts down and powers off after this long.
     After(Duration),
-    /// Takes no notice; the BMC still says yes.
+    /// Ignores the soft-off; the BMC still acknowledges the command.
     Ignored,
     /// The BMC refuses the command.
     Refused,
@@ -31,7 +33,7 @@ pub struct Timing {
     pub cycle: Duration,
     /// From the command until the reset happens.
     pub reset: Duration,
-    /// What becomes of a soft-off.
+    /// The reaction to a soft-off.
     pub soft_off: SoftOff,
 }
 
@@ -39,7 +41,7 @@ impl Timing {
     /// Everything happens at once.
     pub const INSTANT: Self = Self::each(Duration::ZERO);
 
-    /// Everything takes so long.
+    /// Returns a timing in which every change takes `delay`.
     #[must_use]
     pub const fn each(delay: Duration) -> Self {
         Self {
@@ -65,11 +67,11 @@ struct Step {
     origin: Origin,
 }
 
-/// The machine.
+/// The power state and journal of a simulated machine.
 #[derive(Clone, Debug)]
 pub struct Machine {
     on: bool,
-    /// How often it has begun to boot.
+    /// Number of boots so far.
     starts: u32,
     steps: VecDeque<Step>, // at most two: a cycle is off, then on
     timing: Timing,
@@ -77,7 +79,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// A settled machine.
+    /// Creates a machine with no pending power change.
     #[must_use]
     pub const fn new(on: bool, timing: Timing, journal_room: u16) -> Self {
         Self {
@@ -113,7 +115,7 @@ impl Machine {
         self.on
     }
 
-    /// Takes a power command. The newest command replaces what an older one had still to do.
+    /// Executes a power command. It replaces any pending change of an earlier command.
     pub fn command(&mut self, now: Mono, action: PowerAction, origin: Origin) -> Outcome {
         self.settle(now);
         let timing = self.timing;
@@ -150,14 +152,16 @@ impl Machine {
         outcome
     }
 
-    /// Writes down a command that was answered without reaching the machine (a lying BMC).
+    /// Records a command that the BMC acknowledged without passing it to the machine (an injected
+    /// fault).
     pub fn ignored(&mut self, now: Mono, action: PowerAction, origin: Origin) {
         self.settle(now);
         self.journal
             .write(now, What::Command(action, Outcome::Ignored), origin);
     }
 
-    /// Changes the power at once, without any command: the button, a tripped fuse, a shutdown from inside.
+    /// Changes the power at once, without any command: the button, a tripped fuse, a shutdown from
+    /// inside.
     pub fn force(&mut self, now: Mono, on: bool, origin: Origin) {
         self.settle(now);
         self.steps.clear();
@@ -166,13 +170,13 @@ impl Machine {
         }
     }
 
-    /// The journal, settled to `now`.
+    /// Applies the changes that are due by `now`, and returns the journal.
     pub fn journal(&mut self, now: Mono) -> &Journal {
         self.settle(now);
         &self.journal
     }
 
-    /// How often it has begun to boot, as of the last look at it.
+    /// Returns the number of boots, as of the last call of `settle`.
     #[must_use]
     pub const fn starts(&self) -> u32 {
         self.starts
@@ -210,7 +214,7 @@ impl Machine {
         }
         self.steps.clear();
         if self.on == wanted {
-            return Outcome::Started; // the command takes back a change that had not happened yet
+            return Outcome::Started; // the command cancels a pending change
         }
         self.steps.push_back(Step {
             due: now + delay,

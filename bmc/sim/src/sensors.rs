@@ -1,18 +1,18 @@
-//! What the sensors of a simulated machine measure, for both faces of its BMC.
+//! The sensor readings of a simulated machine, for both IPMI and Redfish.
 
 use crate::core::Core;
 use crate::fault::Part;
 use baton_model::env::Mono;
 use baton_model::machine::{Health, Unit};
 
-/// One sensor with a value. Values are bytes, as IPMI has them, and count in steps.
+/// A sensor with a numeric reading. Readings are single bytes, as in IPMI, in multiples of `step`.
 pub(crate) struct Gauge {
     pub(crate) name: &'static str,
     pub(crate) unit: Unit,
     pub(crate) step: u8,
-    /// While the machine is off, and on.
+    /// The normal reading while the machine is off, and while it is on.
     usual: [u8; 2],
-    /// The part whose failure it shows, and its value then.
+    /// The part whose failure this sensor indicates, and the reading after that failure.
     shows: Option<(Part, u8)>,
 }
 
@@ -32,7 +32,7 @@ const fn gauge(
     }
 }
 
-/// Those of every machine.
+/// The numeric sensors that every machine has.
 pub(crate) static GAUGES: [Gauge; 5] = [
     gauge("Inlet Temp", Unit::Celsius, 1, [21, 22], None),
     gauge(
@@ -48,7 +48,7 @@ pub(crate) static GAUGES: [Gauge; 5] = [
 ];
 
 impl Gauge {
-    /// Its value in steps, and its health.
+    /// Returns the reading in multiples of `step`, and the health.
     pub(crate) fn read(&self, core: &mut Core, now: Mono) -> (u8, Health) {
         if let Some((_, value)) = self
             .shows

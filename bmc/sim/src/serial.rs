@@ -1,6 +1,7 @@
 //! The serial port of a simulated machine, and the shell of its BMC in front of it.
 
-/// The machine echoes what is typed, and answers Enter with a login prompt; it prints nothing by itself.
+/// Returns the machine's output for a key: an echo, or a login prompt for Enter. The machine prints
+/// nothing else.
 pub(crate) const fn echo_of(key: &u8) -> &[u8] {
     match key {
         b'\r' => b"\r\n\x1b[32msimulated\x1b[m login: ",
@@ -9,7 +10,8 @@ pub(crate) const fn echo_of(key: &u8) -> &[u8] {
     }
 }
 
-/// Also leaves the console, like an escape key that an operator has set in the BMC: Ctrl-^.
+/// Ctrl-^: a second key that leaves the console, like an escape key that an operator has configured
+/// in the BMC.
 const OWN_ESCAPE: u8 = 0x1E;
 
 /// The shell of a BMC. It opens the console, and has one other command: `power on`.
@@ -26,7 +28,7 @@ pub(crate) struct Shell {
 }
 
 impl Shell {
-    /// That of a vendor file.
+    /// Creates the shell for the name of a vendor file.
     pub(crate) fn of(vendor: &str) -> Self {
         let (prompt, command, greeting, escape) = match vendor {
             "idrac" => (
@@ -71,7 +73,7 @@ impl Shell {
         .as_bytes()
     }
 
-    /// Takes a key, and returns what is printed.
+    /// Handles a key, and returns the output.
     pub(crate) fn press<'a>(&mut self, key: &'a u8) -> &'a [u8] {
         let pair = [std::mem::replace(&mut self.last, *key), *key];
         if self.in_console {

@@ -1,23 +1,24 @@
-//! An optional shared bottleneck in front of all BMCs: a management switch that forwards so many packets a second and
-//! holds so many in its queue. What does not fit is lost, as real switches do, so a client that finds the knee of its
-//! throughput can be told from one that floods. Pure: time is microseconds on the farm's clock.
+//! An optional bottleneck in front of all BMCs: a management switch with a fixed packet rate and
+//! queue length. It drops packets when the queue is full, as real switches do, so tests can
+//! distinguish a client that adapts to the available throughput from one that floods. It has no
+//! clock: time is passed in microseconds on the farm's clock.
 
 use serde::{Deserialize, Serialize};
 
-/// What the switch can do.
+/// The capacity of the switch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SwitchLimits {
-    /// Packets forwarded a second; each question and each answer is one.
+    /// Packets forwarded per second; each request and each response is one packet.
     pub packets_per_s: u32,
-    /// Packets that may wait.
+    /// Maximum number of queued packets.
     pub queue: u32,
 }
 
-/// What became of a packet.
+/// Whether a packet is forwarded or dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Passage {
-    /// It leaves the switch after so many microseconds.
+    /// The packet leaves the switch after this many microseconds.
     After(u64),
     /// The queue was full.
     Lost,
@@ -47,7 +48,7 @@ impl Switch {
         }
     }
 
-    /// A packet arrives.
+    /// Queues a packet that arrives at `now_us`, or drops it if the queue is full.
     pub fn pass(&mut self, now_us: u64) -> Passage {
         let now = now_us.saturating_mul(NS_PER_US);
         let each = NS_PER_S / u64::from(self.limits.packets_per_s.max(1));

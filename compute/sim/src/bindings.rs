@@ -1,7 +1,8 @@
-//! Which machine is in which network: the journal of all changes, and a request that is held back.
+//! Tracks which machine is in which network: a journal of all changes, and the option to hold back
+//! one request.
 //!
-//! A held request stands for one that is delayed on its way, or whose sender was paused right
-//! before it left. Neutron carries it out whenever it arrives.
+//! A held request simulates one that is delayed in the network, or whose sender was paused right
+//! before sending it. Neutron executes such a request whenever it arrives.
 
 use super::networks::{Networks, Told};
 use serde::{Deserialize, Serialize};
@@ -10,14 +11,14 @@ use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use tokio::time::Instant;
 
-/// Changes that are kept; a deployment makes three.
+/// Maximum number of changes in the journal; a deployment makes three.
 const CHANGES_MAX: usize = 10_000;
 
 /// A request to the network service.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct PortRequest {
     pub(super) method: String,
-    /// What follows the version.
+    /// The path after the API version.
     pub(super) path: String,
     pub(super) query: String,
     pub(super) body: Value,
@@ -29,7 +30,7 @@ impl PortRequest {
         networks.answer(&self.method, &self.path, &self.query, &self.body)
     }
 
-    /// What it would change if it arrived now.
+    /// Returns the binding change that the request would cause now, without applying it.
     fn effect(&self, networks: &Networks) -> Option<Effect> {
         let mut after = networks.clone();
         self.send(&mut after);
@@ -53,13 +54,13 @@ struct Effect {
     binds: bool,
 }
 
-/// Which request is to be held.
+/// Selects the request to hold back.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Hold {
-    /// One that puts a machine into a network, or one that takes it out.
+    /// True for a request that adds a machine to a network, false for one that removes it.
     binds: bool,
-    /// What the name of that network begins with.
+    /// A prefix of that network's name.
     #[serde(default)]
     network: String,
 }
@@ -75,12 +76,12 @@ struct Change {
     late: bool,
 }
 
-/// See the module.
+/// The journal of binding changes, and the held request.
 pub(super) struct Bindings {
     began: Instant,
     changes: VecDeque<Change>,
     hold: Option<Hold>,
-    /// The request, and what it was to do when it came.
+    /// The held request, and the effect that it would have had on arrival.
     held: Option<(PortRequest, Effect)>,
 }
 
@@ -96,7 +97,7 @@ impl Default for Bindings {
 }
 
 impl Bindings {
-    /// Carries out a request; `None` if it is held.
+    /// Executes a request, or holds it and returns `None`.
     pub(super) fn receive(
         &mut self,
         networks: &mut Networks,
@@ -139,14 +140,15 @@ impl Bindings {
         self.hold = Some(hold);
     }
 
-    /// The held request, what it was to do, and what it would do now.
+    /// Returns JSON with the held request, its effect on arrival, and its effect now.
     pub(super) fn held(&self, networks: &Networks) -> Value {
         self.held.as_ref().map_or(Value::Null, |(request, meant)| {
             json!({"request": request, "meant": meant, "effect": request.effect(networks)})
         })
     }
 
-    /// Holds nothing any more, and carries out what was held; that, as [`Self::held`] shows it.
+    /// Stops holding requests, and executes the held one. Returns that request in the format of
+    /// [`Self::held`].
     pub(super) fn release(&mut self, networks: &mut Networks) -> Value {
         let shown = self.held(networks);
         self.hold = None;

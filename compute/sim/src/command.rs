@@ -1,11 +1,11 @@
-//! `baton compute-sim`: its options on the command line, and what its user is told.
+//! `baton compute-sim`: its command-line options, and the summary printed at start.
 
 use crate::{PASSWORD, Simulator, USER};
 use clap::Args;
 use std::io;
 use std::net::SocketAddr;
 
-/// What `baton compute-sim` takes.
+/// The options of `baton compute-sim`.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ComputeSimArgs {
     /// Address to listen on. Port 0 selects a free port.
@@ -17,10 +17,10 @@ pub struct ComputeSimArgs {
 }
 
 impl ComputeSimArgs {
-    /// Starts the simulator. The text is what its user needs to know.
+    /// Starts the simulator, and returns it with usage instructions.
     ///
     /// # Errors
-    /// The address is taken or not ours.
+    /// The address is in use or not local.
     pub async fn start(self) -> io::Result<(Simulator, String)> {
         let simulator = Simulator::start(self.listen).await?;
         simulator.fault(|faults| faults.latency_ms = self.latency_ms);
@@ -29,7 +29,7 @@ impl ComputeSimArgs {
     }
 }
 
-/// What `[nova]` needs, and where to look.
+/// Returns the `[nova]` section to use and the URL of the control endpoint, as text for the user.
 fn describe(simulator: &Simulator) -> String {
     format!(
         "A simulated compute service and its identity service. For the conductors' configuration:\n\n{}\n\

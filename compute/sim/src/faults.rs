@@ -1,43 +1,43 @@
-//! What goes wrong, as told through the control endpoint.
+//! The faults that can be injected through the control endpoint.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// The faults that are on. All off by default.
+/// The active faults. All are off by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Faults {
-    /// Connections are closed without an answer.
+    /// Connections are closed without a response.
     pub down: bool,
-    /// Time before each answer of the compute service, in milliseconds.
+    /// Delay before each response of the compute service, in milliseconds.
     pub latency_ms: u64,
-    /// Requests out of a hundred that get `fail_status`.
+    /// Percentage of requests that fail with `fail_status`.
     pub fail_percent: u8,
-    /// Their status.
+    /// The HTTP status of the failed requests.
     pub fail_status: u16,
-    /// `Retry-After` of those, in seconds.
+    /// `Retry-After` of the failed requests, in seconds.
     pub retry_after_s: Option<u32>,
-    /// Requests out of a hundred that are taken and never answered.
+    /// Percentage of requests that are executed but get no response.
     pub lose_answers_percent: u8,
-    /// Events out of a hundred that are answered with 200 and have no effect, as if a task was running.
+    /// Percentage of events that get code 200 but have no effect, as if a task was running.
     pub drop_percent: u8,
-    /// Servers that fail every request with them (500).
+    /// Every request that contains one of these servers fails (500).
     pub poison: BTreeSet<Uuid>,
-    /// Servers that it does not know (404).
+    /// Servers that are reported as not found (404).
     pub unknown: BTreeSet<Uuid>,
     /// Servers on no host (422).
     pub hostless: BTreeSet<Uuid>,
-    /// Only announced servers are known.
+    /// Accepts events only for servers that were announced through the control endpoint.
     pub strict: bool,
-    /// Most events of a request; more are 413. 0: no limit.
+    /// Maximum number of events in a request; more get 413. 0: no limit.
     pub events_max: usize,
-    /// How long tokens live, in seconds; 0 is an hour.
+    /// Lifetime of tokens, in seconds; 0 means an hour.
     pub token_life_s: u32,
-    /// The identity service answers 503.
+    /// The identity service responds with 503.
     pub identity_down: bool,
-    /// Ports that are bound stay down.
+    /// Bound ports stay `DOWN`, as if the switches were not configured yet.
     pub switches_wait: bool,
-    /// The network service sends the first half of each answer only.
+    /// The network service sends only the first half of each response body.
     pub half_answers: bool,
 }

@@ -1,20 +1,20 @@
-//! What the simulated service heard, and what it makes of it.
+//! The power events that the simulated compute service received, and the resulting server states.
 
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use uuid::Uuid;
 
-/// Events that are kept, the newest ones.
+/// Maximum number of events that are kept; the oldest are dropped.
 const HEARD_MAX: usize = 20_000;
-/// Servers that are kept: more than the machines of any test.
+/// Maximum number of servers: more than the machines of any test.
 const SERVERS_MAX: usize = 500_000;
 
-/// One event that was taken.
+/// An accepted power event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Heard {
-    /// Counts up.
+    /// The sequence number of the event, from 1.
     pub number: u64,
-    /// The request that it came in.
+    /// The number of the request that contained the event.
     pub request: u64,
     /// The server.
     pub server: Uuid,
@@ -29,30 +29,30 @@ pub struct Server {
     pub on: Option<bool>,
     /// The task that is running, during which power events are dropped.
     pub task: Option<Box<str>>,
-    /// Events taken.
+    /// The number of accepted events.
     pub events: u64,
 }
 
-/// What was heard.
+/// The received events, the server states and statistics.
 #[derive(Debug, Default)]
 pub struct Ledger {
     pub(super) heard: VecDeque<Heard>,
     pub(super) servers: BTreeMap<Uuid, Server>,
     pub(super) under_way: BTreeMap<Uuid, u32>,
-    /// Requests for events.
+    /// The number of event requests.
     pub requests: u64,
-    /// Events taken.
+    /// The number of accepted events.
     pub events: u64,
-    /// Events whose server had that state already: told again, or needlessly.
+    /// Events whose server already had that state: duplicates or unnecessary events.
     pub repeats: u64,
-    /// Events whose server was in another request at that time: their order is not safe.
+    /// Events whose server was in another in-flight request, so that their order is undefined.
     pub overlaps: u64,
     /// The largest batch.
     pub largest: usize,
 }
 
 impl Ledger {
-    /// The servers of a request begin to be under way.
+    /// Marks the servers of a request as in flight, and returns the request's number.
     pub(super) fn begin(&mut self, servers: &BTreeSet<Uuid>) -> u64 {
         self.requests += 1;
         self.largest = self.largest.max(servers.len());
@@ -105,7 +105,7 @@ impl Ledger {
         self.heard.iter()
     }
 
-    /// What is recorded of a server.
+    /// Returns the record of a server.
     #[must_use]
     pub fn server(&self, id: Uuid) -> Option<&Server> {
         self.servers.get(&id)

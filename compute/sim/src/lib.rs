@@ -1,8 +1,9 @@
-//! A compute service, a network service and their identity service, for tests and `baton dev`: what baton asks of them, with faults, and a ledger
-//! of what they heard.
+//! Simulated compute, network and identity services, for tests and `baton dev`. They implement the
+//! requests that baton sends, with fault injection and a ledger of the received events.
 //!
-//! It takes events for any server, unless it is told to know only those that were announced. The control endpoint under
-//! `/control` sets faults and shows the ledger. Its own check: no server was ever in two requests at once.
+//! The compute service accepts events for any server, unless `strict` limits it to announced
+//! servers. The control endpoint under `/control` sets faults and shows the ledger. The ledger also
+//! detects a server that is in two requests at once.
 
 mod bindings;
 mod command;

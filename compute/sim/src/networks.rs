@@ -1,12 +1,14 @@
-//! The network service under `/network/v2.0`: ports in networks, with the rules that baton has to live with (Neutron's `db_base_plugin_v2.py`
-//! and `ml2/plugin.py`): an address is once in a network, and stays while the port is bound. Binding fails for a port that names no switch.
-//! A port gets an address in the first subnet of its network, unless it names its `fixed_ips` (`ipam_pluggable_backend.py`).
+//! The network service under `/network/v2.0`: ports in networks, with the rules of Neutron that
+//! affect baton (`db_base_plugin_v2.py` and `ml2/plugin.py`). A MAC address is unique within a
+//! network, and cannot change while the port is bound. Binding fails for a port that names no
+//! switch. A port gets an IP address in the first subnet of its network, unless it names its
+//! `fixed_ips` (`ipam_pluggable_backend.py`).
 
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
-/// What the service has.
+/// The state of the network service.
 #[derive(Clone, Default)]
 pub(super) struct Networks {
     /// Names by id.
@@ -37,14 +39,14 @@ impl Networks {
         id
     }
 
-    /// Creates a port as Nova does it for a server; its id.
+    /// Creates a port as Nova does for a server, and returns its id.
     pub(super) fn user_port(&mut self, network: &str) -> String {
         let (_, made) =
             self.create(&json!({"network_id": network, "device_owner": "compute:nova"}));
         made["port"]["id"].as_str().unwrap_or_default().to_owned()
     }
 
-    /// Each host with the name of each network in which a port is bound to it.
+    /// Returns a pair of host and network name for each network in which a port is bound to a host.
     pub(super) fn bound(&self) -> BTreeSet<(String, String)> {
         let of = |port: &Map<String, Value>| {
             let host = port["binding:host_id"].as_str()?;
@@ -55,13 +57,13 @@ impl Networks {
         self.ports.values().filter_map(of).collect()
     }
 
-    /// Whether ports stay down although they are bound.
+    /// Sets whether bound ports stay `DOWN`.
     pub(super) fn hold_switches(&mut self, wait: bool) {
         self.switches_wait = wait;
         self.ports.values_mut().for_each(|port| bind(port, wait));
     }
 
-    /// Answers a request; `path` is what comes after the version.
+    /// Handles a request; `path` is the path after the API version.
     pub(super) fn answer(&mut self, method: &str, path: &str, query: &str, body: &Value) -> Told {
         let mut parts = path.trim_matches('/').split('/');
         let kind = parts.next().unwrap_or_default();
@@ -237,7 +239,7 @@ impl Networks {
     }
 }
 
-/// Those that fit all words of the query; `fields` is none of them.
+/// Returns the items that match all query parameters except `fields`.
 fn filtered(all: impl Iterator<Item = Value>, query: &str) -> Vec<Value> {
     let words = query.split('&').filter_map(|word| word.split_once('='));
     let words: Vec<_> = words
@@ -248,7 +250,7 @@ fn filtered(all: impl Iterator<Item = Value>, query: &str) -> Vec<Value> {
     all.filter(fits).collect()
 }
 
-/// What a driver for switches makes of the binding of a port.
+/// Sets the port's `binding:vif_type` and `status` as a switch driver would.
 fn bind(port: &mut Map<String, Value>, switches_wait: bool) {
     let has_switch = port["binding:profile"]["local_link_information"][0].is_object();
     let (kind, status) = match (port["binding:host_id"] != "", has_switch) {
@@ -260,7 +262,7 @@ fn bind(port: &mut Map<String, Value>, switches_wait: bool) {
     port.insert("status".to_owned(), status.into());
 }
 
-/// DHCP options that are not named stay, and a null removes one.
+/// Merges DHCP options: options that are not mentioned stay, and a null value removes an option.
 fn merged(known: &Value, asked: &Value) -> Value {
     let mut all = known.as_array().cloned().unwrap_or_default();
     for one in asked.as_array().into_iter().flatten() {

@@ -1,5 +1,5 @@
-//! The simulator's listener: identity under `/identity/v3`, compute under `/compute/v2.1`, networks under `/network/v2.0`, control under
-//! `/control`.
+//! The simulator's listener: identity under `/identity/v3`, compute under `/compute/v2.1`, networks
+//! under `/network/v2.0`, control under `/control`.
 
 use super::bindings::{Bindings, PortRequest};
 use super::networks::Networks;
@@ -24,11 +24,12 @@ use uuid::Uuid;
 
 /// The user that gets tokens.
 pub const USER: &str = "baton";
-/// Its password, and the secret of the application credential of that name. It guards nothing.
+/// The password of `USER`, and the secret of the application credential with that id. It protects
+/// nothing.
 pub const PASSWORD: &str = "password";
 /// Largest body that is read, as oslo.middleware's default.
 const BODY_BYTES_MAX: usize = 114_688;
-/// Tokens that are remembered; the oldest goes first.
+/// Maximum number of valid tokens; the oldest is dropped first.
 const TOKENS_MAX: usize = 1000;
 
 type Reply = Response<Full<Bytes>>;
@@ -45,10 +46,11 @@ struct State {
 }
 
 impl State {
-    /// Whether this one of a hundred is hit; spread evenly, the same in every run.
+    /// Whether a fault with this percentage occurs now. Occurrences are spread evenly and are the
+    /// same in every run.
     fn hit(&mut self, percent: u8) -> bool {
         self.draws += 1;
-        // 37 is coprime to 100, so a hundred draws hit `percent` times.
+        // 37 is coprime to 100, so a hundred calls return true `percent` times.
         percent > 0 && (self.draws * 37) % 100 < u64::from(percent)
     }
 
@@ -100,10 +102,10 @@ impl Drop for Simulator {
 }
 
 impl Simulator {
-    /// Listens on `address`.
+    /// Starts the simulator on `address`.
     ///
     /// # Errors
-    /// The address is taken or not ours.
+    /// The address is in use or not local.
     pub async fn start(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let shared = Arc::new(Shared {
@@ -114,13 +116,13 @@ impl Simulator {
         Ok(Self { shared, task })
     }
 
-    /// Where it listens.
+    /// Returns the listening address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.shared.address
     }
 
-    /// `[nova] auth_url` for it.
+    /// Returns the value for `[nova] auth_url`.
     #[must_use]
     pub fn auth_url(&self) -> String {
         format!("http://{}/identity", self.shared.address)
@@ -131,12 +133,12 @@ impl Simulator {
         change(&mut self.shared.state().faults);
     }
 
-    /// Looks at what was heard.
+    /// Calls `read` with the ledger of received events.
     pub fn ledger<R>(&self, look: impl FnOnce(&Ledger) -> R) -> R {
         look(&self.shared.state().ledger)
     }
 
-    /// Announces a server, or changes what is recorded of it.
+    /// Announces a server, or changes its record.
     pub fn server(&self, id: Uuid, on: Option<bool>, task: Option<&str>) {
         let mut state = self.shared.state();
         let record = state.ledger.servers.entry(id).or_default();
@@ -144,19 +146,20 @@ impl Simulator {
         record.task = task.map(Box::from);
     }
 
-    /// Creates a network, and tells its id.
+    /// Creates a network, and returns its id.
     #[must_use]
     pub fn network(&self, name: &str) -> Uuid {
         self.shared.state().networks.add(name)
     }
 
-    /// Creates a port as Nova does it for a server, and tells its id.
+    /// Creates a port as Nova does for a server, and returns its id.
     #[must_use]
     pub fn user_port(&self, network: &str) -> String {
         self.shared.state().networks.user_port(network)
     }
 
-    /// Sends a request to the network service, as an administrator would. Returns the body of the response.
+    /// Sends a request to the network service, as an administrator would. Returns the body of the
+    /// response.
     #[must_use]
     pub fn neutron(&self, method: &str, path: &str, body: &Value) -> Value {
         self.shared
@@ -174,7 +177,7 @@ impl Simulator {
         ports.map(|port| Value::Object(port.clone())).collect()
     }
 
-    /// No token is good any more.
+    /// Invalidates all tokens.
     pub fn revoke_tokens(&self) {
         self.shared.state().tokens.clear();
     }
@@ -222,7 +225,7 @@ fn fault(status: u16, message: &str) -> Reply {
     )
 }
 
-/// An error closes the connection without an answer.
+/// Handles a request. Returning an error closes the connection without a response.
 async fn answer(shared: &Shared, sender: IpAddr, request: Request<Incoming>) -> io::Result<Reply> {
     let path = request.uri().path().to_owned();
     if let Some(path) = path.strip_prefix("/control") {
@@ -338,7 +341,7 @@ async fn identity(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
 
 // --- Networks -----------------------------------------------------------------------------------
 
-/// `None` if the request is held.
+/// Handles a request to the network service; returns `None` if the request is held.
 async fn networks(
     shared: &Shared,
     sender: IpAddr,

@@ -1,12 +1,13 @@
-//! The DHCP options of a port by which its machine finds iPXE, and iPXE finds baton. Neutron's dnsmasq and OVN both know these tags
-//! (Ironic `common/pxe_utils.py`, `dhcp_options_for_instance`).
+//! The DHCP options of a port by which its machine finds iPXE, and iPXE finds baton. Neutron's
+//! dnsmasq and OVN both support these tags (Ironic `common/pxe_utils.py`,
+//! `dhcp_options_for_instance`).
 
 use crate::rest::text;
 use baton_model::port::network::{Loader, NetworkBoot};
 use serde_json::{Value, json};
 
-/// Name and IP version of each option that baton sets: the script, the loader, and for IPv4 three ways to name the TFTP
-/// server and the vendor class.
+/// Name and IP version of each option that baton sets: the script, the loader, and for IPv4 three
+/// ways to name the TFTP server and the vendor class.
 const OPTIONS: [(&str, u8); 8] = [
     ("tag:ipxe,67", 4),
     ("tag:!ipxe,67", 4),
@@ -41,17 +42,17 @@ fn value(boot: &NetworkBoot, name: &str, version: u8) -> Option<String> {
     }
 }
 
-/// The `extra_dhcp_opts` that a port has to be sent; a null removes one.
+/// Returns the `extra_dhcp_opts` to send for a port; a null value removes an option.
 pub(super) fn changes(port: &Value, boot: Option<&NetworkBoot>) -> Vec<Value> {
     let has = || port["extra_dhcp_opts"].as_array().into_iter().flatten();
     if boot.is_none() && !has().any(|one| text(&one["opt_value"]).ends_with("/boot.ipxe")) {
-        // What it has is its user's.
+        // baton did not set the port's options, so they belong to its user.
         return Vec::new();
     }
     let change = |(name, version): (&str, u8)| {
         let now = has().find(|one| one["opt_name"] == name && one["ip_version"] == version);
         let now = now.map(|one| text(&one["opt_value"]));
-        // Any other vendor class is its user's.
+        // Any other vendor class was set by the port's user.
         let now = now.filter(|now| name != "60" || *now == HTTP_CLIENT);
         let wanted = boot.and_then(|boot| value(boot, name, version));
         (now != wanted.as_deref())

@@ -80,8 +80,8 @@ impl NeutronClient {
         }
     }
 
-    /// Gives a port `count` addresses in its subnet with stateful DHCPv6. Firmware, iPXE and ramdisk
-    /// identify themselves differently, so each takes a lease of its own.
+    /// Gives a port `count` addresses in its subnet with stateful DHCPv6. Firmware, iPXE and
+    /// ramdisk identify themselves differently, so each takes a lease of its own.
     async fn add_addresses(&self, port: Value, count: usize) -> Result<Value, AgentFailure> {
         let mut all = port["fixed_ips"].as_array().cloned().unwrap_or_default();
         let Some(first) = all.iter().find(|ip| text(&ip["ip_address"]).contains(':')) else {

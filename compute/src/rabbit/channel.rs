@@ -1,4 +1,5 @@
-//! An AMQP channel with publisher confirms. The library reports confirms and refusals to a callback; here they become results.
+//! An AMQP channel with publisher confirms. The library reports confirms and refusals to a
+//! callback; here they become results.
 
 use amqprs::callbacks::ChannelCallback;
 use amqprs::channel::{BasicPublishArguments, Channel as Amqp, ConfirmSelectArguments};
@@ -13,10 +14,10 @@ use tokio::sync::watch;
 /// The reply code for a declaration that differs from what exists.
 const PRECONDITION_FAILED: u16 = 406;
 
-/// Why one server did not take a batch.
+/// An error in publishing a batch to one server.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RabbitError {
-    // RabbitMQ answers a wrong password by closing the connection.
+    // RabbitMQ closes the connection after a wrong password.
     #[error(
         "could not log in ({0}): if RabbitMQ runs there, check user, password, virtual host and `ssl`"
     )]
@@ -32,18 +33,18 @@ pub(super) enum RabbitError {
 }
 
 impl From<Error> for RabbitError {
-    /// After the login, the library says only which of its own queues is closed.
+    /// After the login, an error of the library only names which of its internal queues is closed.
     fn from(_: Error) -> Self {
         Self::Lost
     }
 }
 
-/// What the server has answered on a channel.
+/// The confirms and refusals that the server has sent on a channel.
 #[derive(Default)]
 struct Answers {
-    /// The numbers of the messages without an answer.
+    /// The delivery tags of the unconfirmed messages.
     open: BTreeSet<u64>,
-    /// Messages of the present batch that a queue did not take.
+    /// The number of messages in the current batch that a queue rejected.
     rejected: usize,
     refusal: Option<(u16, String)>,
     is_closed: bool,
@@ -52,7 +53,7 @@ struct Answers {
 pub(super) struct Channel {
     pub(super) amqp: Amqp,
     answers: watch::Sender<Answers>,
-    /// The server numbers the messages of a channel from 1.
+    /// The delivery tag of the last message; the server numbers the messages of a channel from 1.
     published: u64,
 }
 
@@ -70,7 +71,8 @@ impl Channel {
         })
     }
 
-    /// The refusal of the server that is behind an error, if there is one.
+    /// Returns the server's refusal that caused `error`, if there is one; otherwise converts
+    /// `error`.
     pub(super) fn cause(&self, error: Error) -> RabbitError {
         match self.answers.borrow().refusal.clone() {
             Some((code, text)) => RabbitError::Refused(code, text),
@@ -78,7 +80,8 @@ impl Channel {
         }
     }
 
-    /// Takes the outcome of a declaration. What exists with other properties is used as it is, but the server has closed the channel.
+    /// Handles the outcome of a declaration. An exchange or queue that exists with other properties
+    /// is used as it is, but the server closes the channel in that case, so it is reopened.
     pub(super) async fn declared(
         &mut self,
         connection: &Connection,
@@ -93,7 +96,8 @@ impl Channel {
         }
     }
 
-    /// Publishes all, and then waits for their confirms; how many were rejected.
+    /// Publishes all messages, waits for their confirms, and returns the number of rejected
+    /// messages.
     pub(super) async fn publish(
         &mut self,
         exchange: &str,
@@ -110,7 +114,8 @@ impl Channel {
         });
         for message in batch {
             self.published += 1;
-            // It comes back if its queue was deleted, and the next connection creates the queue again.
+            // `mandatory` makes the server return a message whose queue was deleted; the next
+            // connection creates the queue again.
             let route = BasicPublishArguments::new(exchange, &message.queue)
                 .mandatory(true)
                 .finish();
@@ -136,14 +141,16 @@ impl Channel {
 }
 
 impl Answers {
-    /// Notes the answer to one message, or to all up to it; how many these are.
+    /// Marks message `number` as confirmed, and with `multiple` all earlier messages too. Returns
+    /// how many were still unconfirmed.
     fn settle(&mut self, number: u64, multiple: bool) -> usize {
         let first = if multiple { 0 } else { number };
         self.open.extract_if(first..=number, |_| true).count()
     }
 }
 
-/// The library drops it when the channel or the connection ends.
+/// Receives the server's confirms and refusals. The library drops it when the channel or the
+/// connection ends.
 struct Callback(watch::Sender<Answers>);
 
 impl Callback {

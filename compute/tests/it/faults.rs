@@ -1,4 +1,4 @@
-//! Each way in which the pair can fail, and what the client makes of it.
+//! Tests of how the client handles each failure of Nova and Keystone.
 
 use super::{batch, client, section, simulator};
 use baton_compute::{ComputeOptions, OptionsError};
@@ -74,7 +74,7 @@ async fn a_revoked_token_is_replaced_once_and_a_second_401_is_a_refusal() {
 #[tokio::test]
 async fn a_token_is_renewed_before_it_ends_and_kept_while_identity_is_down() {
     let simulator = simulator().await;
-    // It is renewed after three quarters of its life.
+    // The token is renewed after three quarters of its lifetime.
     simulator.fault(|faults| faults.token_life_s = 2);
     let client = client(&section(&simulator));
     let started = tokio::time::Instant::now();

@@ -75,7 +75,7 @@ fn wish(ramdisk: Option<&str>, vif: Option<&str>, has_instance: bool) -> Connect
     }
 }
 
-/// Owner and host of the port that has the address of the machine.
+/// Returns the owner, network and host of each port that has the machine's MAC address.
 fn of_machine(simulator: &Simulator) -> Vec<(Value, Value, Value)> {
     let ports = simulator.ports().into_iter();
     let own = ports.filter(|port| port["mac_address"] == MAC);
@@ -97,7 +97,8 @@ async fn a_machine_goes_from_network_to_network_and_leaves_nothing_behind() {
     let client = client(&simulator);
     let user = simulator.user_port(&racks);
     let node = NodeId(Uuid::from_u128(7)).to_string();
-    // The same network for both, in which an address can be once only. Each is asked for twice, as after a takeover.
+    // Ramdisk and instance use the same network, in which a MAC address must be unique. Each
+    // request is sent twice, as after a takeover.
     for _ in 0..2 {
         client
             .connect(wish(Some("racks"), Some(&user), false))
@@ -250,7 +251,7 @@ async fn a_ramdisk_gets_no_port_in_a_network_of_another_project() {
     assert_eq!(of_machine(&simulator).len(), 1);
 }
 
-/// Creates something in the network service, and returns its id.
+/// Creates a resource in the network service, and returns its id.
 fn create(simulator: &Simulator, kind: &str, fields: &Value) -> String {
     let created = simulator.neutron("POST", &format!("{kind}s"), &json!({kind: fields}));
     created[kind]["id"].as_str().expect("an id").to_owned()

@@ -1,4 +1,5 @@
-//! The real ones: Keystone for tokens and catalogs, Nova's schema for requests. `scripts/setup` installs both.
+//! Tests against real software: Keystone for tokens and catalogs, Nova's schema for requests.
+//! `scripts/setup` installs both.
 
 use super::{Count, batch};
 use baton_compute::{ComputeOptions, NovaClient};
@@ -13,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The interpreter beside this tool, so that the tool's packages are there.
+/// Returns the Python interpreter in the directory of `tool`, which has the tool's packages.
 fn python(tool: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).find(|dir| dir.join(tool).is_file());
@@ -41,7 +42,8 @@ impl Drop for Keystone {
 }
 
 impl Keystone {
-    /// A Keystone over SQLite in `dir`, whose catalog names `compute` as the compute service of region `one`.
+    /// A Keystone over SQLite in `dir`, whose catalog names `compute` as the compute service of
+    /// region `one`.
     fn start(dir: &Path, compute: &str) -> Self {
         let mut child = Command::new(python("keystone-manage"))
             .arg(script("run_keystone.py"))
@@ -51,7 +53,7 @@ impl Keystone {
             .stderr(std::fs::File::create(dir.join("keystone.log")).unwrap())
             .spawn()
             .unwrap();
-        // Keystone logs to the same place.
+        // Keystone's log lines also go to stdout.
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let ready = lines
             .map_while(Result::ok)
@@ -107,8 +109,8 @@ async fn a_real_keystone_gives_tokens_by_each_method_and_its_catalog_leads_to_th
         ..NovaSection::default()
     };
     for nova in [&password, &credential] {
-        // The simulated service knows none of Keystone's tokens: reaching it is the point, and 401 its answer, even to a
-        // second token.
+        // The simulator accepts none of Keystone's tokens, so a 401, even after a second token,
+        // proves that the client reached it.
         let refused = client(nova).power_update(&batch([1]), &|| true).await;
         assert!(
             matches!(&refused, Err(ComputeError::Refused { code: 401, .. })),
@@ -138,7 +140,8 @@ async fn a_real_keystone_gives_tokens_by_each_method_and_its_catalog_leads_to_th
     );
 }
 
-/// What the client sends, checked by Nova's own schema, and what Nova's schema allows as an answer, read by the client.
+/// Nova's own schema validates the client's request, and the client parses a response that the
+/// schema allows.
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_and_answers_fit_the_schema_that_nova_publishes() {
     let mut child = Command::new(python("nova-status"))
@@ -157,7 +160,7 @@ async fn requests_and_answers_fit_the_schema_that_nova_publishes() {
         timeout: Duration::from_secs(60),
         ..NovaSection::default()
     };
-    // It answers 400 to what its schema refuses, and each third event with 404.
+    // The script returns 400 if the schema rejects the request, and code 404 for every third event.
     let results = client(&nova).power_update(&batch(0..7), &|| true).await;
     drop(child.kill());
     drop(child.wait());

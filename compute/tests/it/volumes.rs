@@ -1,4 +1,4 @@
-//! The end of an attachment, against the rules of `attachment_deletion_allowed` in Cinder's
+//! Tests of detaching volumes, against the rules of `attachment_deletion_allowed` in Cinder's
 //! `volume/api.py`.
 
 use baton_compute::{CinderClient, ComputeOptions, ServiceLogin};
@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 const NODE: NodeId = NodeId(Uuid::from_u128(7));
 
-/// Keystone and Cinder. If there is a Nova, a server of it uses the only attachment.
+/// Responds as Keystone and Cinder. With `has_nova`, a Nova server uses the only attachment.
 fn respond<B>(request: &hyper::Request<B>, url: &str, has_nova: bool) -> (u16, Value) {
     match request.method().as_str() {
         "POST" => {

@@ -1,10 +1,10 @@
-//! The files of oslo.config: sections, `option = value`, further lines of a value that begin with a space, and `$option` in values
-//! (`oslo_config/iniparser.py` and `cfg.py`).
+//! Parses the files of oslo.config: sections, `option = value`, indented continuation lines, and
+//! `$option` references in values (`oslo_config/iniparser.py` and `cfg.py`).
 
 use crate::problem::{Place, Problem};
 use std::borrow::Cow;
 
-/// Options that refer to options that refer to options: more is a circle.
+/// Maximum depth of references between options; a deeper chain is treated as a cycle.
 const DEPTH_MAX: u32 = 8;
 
 /// One option with its value.
@@ -49,7 +49,7 @@ impl Files {
 
     fn read(&mut self, name: &str, text: &str, problems: &mut Vec<Problem>) {
         let mut section: Option<String> = None;
-        // Where the value goes on if the next line begins with a space.
+        // The index of the option that an indented next line would continue.
         let mut open: Option<usize> = None;
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         for (number, line) in text.lines().enumerate() {
@@ -122,10 +122,10 @@ impl Files {
         }
     }
 
-    /// The value with the options that it refers to.
+    /// Returns the option's value with its `$option` references substituted.
     ///
     /// # Errors
-    /// The name of one that is not set here.
+    /// The name of a referenced option that the files do not set.
     pub(super) fn expand(&self, line: &Line) -> Result<String, String> {
         self.expanded(&line.section, &line.value, DEPTH_MAX)
     }
@@ -159,7 +159,7 @@ impl Files {
                 Some(found) => {
                     out.push_str(&self.expanded(&found.section, &found.value, depth - 1)?)
                 }
-                // The others of Ironic's default hooks always run.
+                // Ironic's other default hooks always run in baton.
                 None if name == "default_hooks" => out.push_str("ramdisk-error"),
                 None => return Err(name.to_owned()),
             }
@@ -169,7 +169,7 @@ impl Files {
         Ok(out)
     }
 
-    /// `section.option`, or an option of the same section or of `[DEFAULT]`.
+    /// Resolves a reference: `section.option`, or an option of the same section or of `[DEFAULT]`.
     fn find(&self, section: &str, name: &str) -> Option<&Line> {
         let get = |section: &str, key: &str| {
             let mut options = self.options.iter();
@@ -182,7 +182,7 @@ impl Files {
     }
 }
 
-/// How many bytes of the text are a name of an option.
+/// Returns the length in bytes of the option name at the start of `text`.
 fn name_len(text: &str) -> usize {
     let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.');
     if text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {

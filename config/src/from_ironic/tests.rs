@@ -1,4 +1,4 @@
-//! Files as the tools write them that install an Ironic, and worse ones.
+//! Tests with `ironic.conf` files as installers write them, and with malformed files.
 
 use super::*;
 use crate::source::env::Environment;
@@ -8,7 +8,7 @@ fn convert_text(text: &str) -> FromIronic {
     convert(&[("ironic.conf".to_owned(), text.to_owned())]).expect("an ironic.conf")
 }
 
-/// Written as the tools write theirs that install an Ironic for Metal3, bifrost or kolla-ansible.
+/// An `ironic.conf` as the installers of Metal3, bifrost or kolla-ansible write it.
 const METAL3: &str = "\u{feff}# By a tool\r
 [DEFAULT]
 auth_strategy = noauth
@@ -132,7 +132,7 @@ proptest! {
         }
     }
 
-    /// A password is the same on the other side, whatever its characters.
+    /// A password is unchanged by the conversion, whatever its characters.
     #[test]
     fn text_stays_text(password in "[ -~]{1,20}") {
         let is_quoted = |quote| password.len() > 1 && password.starts_with(quote) && password.ends_with(quote);

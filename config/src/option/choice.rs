@@ -1,6 +1,7 @@
 //! `choice!`: an option that takes one of a few words becomes an enum.
 
-/// Makes an enum an option kind. The first form also defines the enum; the second is for enums that `model` owns.
+/// Makes an enum an option kind. The first form also defines the enum; the second is for enums that
+/// `model` owns.
 macro_rules! choice {
     (
         $(#[$about:meta])*
@@ -36,7 +37,7 @@ macro_rules! choice {
 }
 pub(crate) use choice;
 
-/// The words of a choice, for people.
+/// Formats the values of a choice for messages and documentation.
 pub(crate) fn one_of(words: &[&str]) -> String {
     let quoted: Vec<_> = words.iter().map(|word| format!("`{word}`")).collect();
     format!("one of {}", quoted.join(", "))

@@ -1,4 +1,5 @@
-//! What an option is: a [`Kind`] of value, a [`spec::Rule`] for it, and the `section!` macro that lists them.
+//! The building blocks of an option: a [`Kind`] of value, a [`spec::Rule`] for it, and the
+//! `section!` macro that declares options.
 
 pub(crate) mod choice;
 pub(crate) mod kinds;
@@ -8,7 +9,8 @@ pub(crate) mod spec;
 
 use raw::Raw;
 
-/// Why a value does not fit its option; reads well after "`section.key` = value".
+/// The reason why a value is invalid for its option, phrased to follow "`section.key` = value" in a
+/// message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Misfit(pub String);
 
@@ -23,30 +25,31 @@ pub trait Kind {
     /// Whether 0 means "off" and is therefore allowed whatever the lower bound says.
     const ZERO_IS_OFF: bool = false;
 
-    /// What it is, for people: `seconds`, `list of texts`, ``one of `a`, `b` ``.
+    /// Describes the kind for messages and documentation: `seconds`, `list of texts`,
+    /// ``one of `a`, `b` ``.
     fn describe() -> String;
 
-    /// The typed value.
+    /// Converts an untyped value.
     ///
     /// # Errors
-    /// A [`Misfit`] if `raw` is of another kind or out of what the type can hold.
+    /// A [`Misfit`] if `raw` is of another kind or outside the range of the type.
     fn read(raw: &Raw) -> Result<Self::Type, Misfit>;
 
-    /// The value as it would stand in a file.
+    /// Converts a value to its form in a file.
     fn write(value: &Self::Type) -> Raw;
 
-    /// The meaning of an environment variable's text, which carries no type of its own.
+    /// Parses the untyped text of an environment variable.
     fn from_text(text: &str) -> Raw {
         Raw::Text(text.to_owned())
     }
 }
 
-/// The usual misfit: "is not …".
+/// Returns the error for a value of the wrong kind: "is not …".
 pub(crate) fn not_a<K: Kind + ?Sized>() -> Misfit {
     Misfit(format!("is not {}", article(&K::describe())))
 }
 
-/// Puts "a" before a countable description.
+/// Puts "a" or "an" before a countable description.
 fn article(kind: &str) -> String {
     if kind.starts_with("one of") || kind.starts_with("true") {
         kind.to_owned()

@@ -72,7 +72,7 @@ impl fmt::Display for Raw {
     }
 }
 
-/// A TOML text with its quotes and escapes.
+/// Returns a TOML string, which displays with quotes and escapes.
 fn quoted(text: &str) -> toml::Value {
     toml::Value::String(text.to_owned())
 }
@@ -101,7 +101,7 @@ impl<const N: usize> From<[&str; N]> for Raw {
     }
 }
 
-/// The default of an optional option, and of a table: nothing.
+/// The default of an optional option or of a table: unset.
 pub struct Nothing;
 
 impl From<Nothing> for Raw {

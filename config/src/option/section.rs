@@ -7,10 +7,12 @@
 //! soft_power_off_timeout: Seconds = 600, live, min(1);
 //! ```
 //!
-//! that is: name, [`Kind`](super::Kind), default as it would stand in a file (or `Nothing`), and the words of
-//! [`Rule`](super::spec::Rule). Parsing, bounds, `config show`, the sample file, the documentation and live changes follow.
+//! that is: name, [`Kind`](super::Kind), default as it would stand in a file (or `Nothing`), and
+//! the words of [`Rule`](super::spec::Rule). Parsing, bounds, `config show`, the sample file, the
+//! documentation and live changes follow.
 
-/// See the module documentation.
+/// Declares a section struct with its defaults and its `Section` implementation; the module
+/// documentation shows the syntax.
 macro_rules! section {
     (
         $(#[doc = $about:literal])+

@@ -1,9 +1,10 @@
-//! [`Spec`]: one row of the option table, and [`Section`], what every section struct offers.
+//! [`Spec`]: one row of the option table, and [`Section`], the trait of all section structs.
 
 use super::raw::Raw;
 use super::{Kind, Misfit};
 
-/// What an option's declaration says after its default: `, live, range(1, 60)`. Each word there is a method here.
+/// The flags and bounds after the default in an option's declaration, such as
+/// `, live, range(1, 60)`. Each of them is a method of this type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rule {
     live: bool,
@@ -14,7 +15,8 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// No bound but the type's; set at start; an option of Ironic.
+    /// Creates the default rule: an option that Ironic also has, that needs a restart, and that
+    /// only its type bounds.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -26,13 +28,14 @@ impl Rule {
         }
     }
 
-    /// It may change while baton runs (SIGHUP).
+    /// Marks the option as changeable while baton runs (SIGHUP).
     #[must_use]
     pub const fn live(self) -> Self {
         Self { live: true, ..self }
     }
 
-    /// It is accepted, so that a configuration can be complete, but has no effect in this version yet.
+    /// Marks the option as having no effect in this version. It is accepted so that a configuration
+    /// can be complete.
     #[must_use]
     pub const fn planned(self) -> Self {
         Self {
@@ -41,7 +44,7 @@ impl Rule {
         }
     }
 
-    /// It is baton's own: Ironic has no such option.
+    /// Marks the option as specific to baton: Ironic has no such option.
     #[must_use]
     pub const fn ours(self) -> Self {
         Self { ours: true, ..self }
@@ -72,16 +75,16 @@ impl Rule {
     }
 }
 
-/// One option.
+/// The declaration of one option.
 #[derive(Clone, Debug)]
 pub struct Spec {
     /// Its section, such as `conductor`.
     pub section: &'static str,
     /// Its name, such as `sync_power_state_interval`.
     pub key: &'static str,
-    /// What it does; one or more lines.
+    /// Its description; one or more lines.
     pub doc: &'static str,
-    /// What its values are, for people.
+    /// A human-readable description of its kind of value.
     pub kind: String,
     /// Its default.
     pub default: Raw,
@@ -138,13 +141,14 @@ impl Spec {
         self.rule.planned
     }
 
-    /// Whether it is baton's own.
+    /// Whether the option is specific to baton.
     #[must_use]
     pub const fn is_ours(&self) -> bool {
         self.rule.ours
     }
 
-    /// The bounds for people: `1 to 60`, `at least 1, or 0 for off`; `None` where only the type bounds it.
+    /// Describes the bounds, such as `1 to 60` or `at least 1, or 0 for off`; `None` if only the
+    /// type bounds the option.
     #[must_use]
     pub fn bounds(&self) -> Option<String> {
         let bounds = match (self.rule.min, self.rule.max) {
@@ -164,7 +168,7 @@ impl Spec {
         (self.from_text)(text)
     }
 
-    /// Whether a value that its type can hold is within the option's bounds.
+    /// Checks that a value is within the option's bounds.
     pub(crate) fn check(&self, value: &Raw) -> Result<(), Misfit> {
         let off = self.zero_is_off && *value == Raw::Int(0);
         if off || (self.above_min(value) && self.below_max(value)) {
@@ -197,22 +201,22 @@ impl Spec {
     }
 }
 
-/// A bound as a float: bounds are small, and one beyond `i32` bounds nothing that a float option can reach.
+/// Converts a bound to a float. Real bounds are small, so one beyond `i32` is treated as unbounded.
 fn bound(bound: i64) -> f64 {
     i32::try_from(bound).map_or(if bound < 0 { f64::MIN } else { f64::MAX }, f64::from)
 }
 
-/// What `section!` gives every section struct.
+/// The methods that `section!` implements for every section struct.
 pub trait Section {
-    /// Its name in the file.
+    /// Returns the section's name in the file.
     fn name(&self) -> &'static str;
-    /// What it is about.
+    /// Returns the section's description.
     fn about(&self) -> &'static str;
-    /// Why those of its options that are not live cannot change while baton runs.
+    /// Returns the reason why the options that are not `live` need a restart.
     fn fixed_because(&self) -> &'static str;
-    /// Its options, in the order in which they are documented.
+    /// Returns the options, in the order in which they are documented.
     fn specs(&self) -> &'static [Spec];
-    /// The present value of an option; [`Raw::Unset`] for a key it does not have.
+    /// Returns the current value of an option; [`Raw::Unset`] for an unknown key.
     fn get(&self, key: &str) -> Raw;
     /// Sets an option from an untyped value, after checking it.
     ///

@@ -14,17 +14,19 @@ section! {
 
     /// Address and port to listen on. Port 0 selects a free port.
     listen: SocketAddr = "127.0.0.1:6386", ours;
-    /// Password that every request must contain, as `Authorization: Bearer` or as the HTTP Basic password of any user. Required
-    /// if `listen` is not a loopback address. `baton cluster` reads it from here too; set `BATON__ADMIN__TOKEN` to keep it out of
-    /// the file. Unset: only backups need a token; with Keystone, changes need a login. The conductor generates one
-    /// and stores it in its data directory, where `baton` on the same machine finds it.
+    /// Password that every request must contain, as `Authorization: Bearer` or as the HTTP Basic
+    /// password of any user. Required if `listen` is not a loopback address. `baton cluster` reads
+    /// it from here too; set `BATON__ADMIN__TOKEN` to keep it out of the file. Unset: only backups
+    /// need a token; with Keystone, changes need a login. The conductor generates one and stores it
+    /// in its data directory, where `baton` on the same machine finds it.
     token: Option<Secret<String>> = Nothing, ours;
-    /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads a renewed file within
-    /// seconds. The certificate of `[cluster]` can be used here too.
+    /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads
+    /// a renewed file within seconds. The certificate of `[cluster]` can be used here too.
     cert_file: Option<PathBuf> = Nothing, ours;
     /// Private key of the listener, PEM.
     key_file: Option<PathBuf> = Nothing, ours;
-    /// CA certificates that `baton cluster` trusts when it connects to the admin endpoint, PEM. Unset: those in `cert_file`.
+    /// CA certificates that `baton cluster` trusts when it connects to the admin endpoint, PEM.
+    /// Unset: those in `cert_file`.
     ca_file: Option<PathBuf> = Nothing, ours;
     /// Allow HTTP without TLS although `listen` is not a loopback address. Anyone who can read the
     /// traffic on that network can then read the token.

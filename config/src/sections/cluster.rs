@@ -7,24 +7,28 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 section! {
-    /// This conductor as a member of the cluster: storage, addresses, TLS, and how fast the cluster detects a failed conductor.
+    /// This conductor as a member of the cluster: storage, addresses, TLS, and how fast the cluster
+    /// detects a failed conductor.
     pub struct ClusterSection in "cluster";
     fixed because "a conductor reads its identity, storage and timers when it starts, and all conductors must have the same timers";
 
-    /// Directory of this conductor's copy of the replicated records. Each conductor needs a directory of its own.
+    /// Directory of this conductor's copy of the replicated records. Each conductor needs a
+    /// directory of its own.
     data_dir: PathBuf = "/var/lib/baton", ours;
-    /// Id of this conductor in `peers`. Needed only if the cluster is created with `peers`. A conductor that joins later, or
-    /// that has lost its disk, gets a new id from the cluster.
+    /// Id of this conductor in `peers`. Needed only if the cluster is created with `peers`. A
+    /// conductor that joins later, or that has lost its disk, gets a new id from the cluster.
     conductor_id: Option<u64> = Nothing, ours, min(1);
     /// Address and port on which this conductor listens for the other conductors.
     listen: SocketAddr = "127.0.0.1:6387", ours;
     /// Address under which the other conductors reach this one. Unset: `listen`.
     advertise: Option<HostPort> = Nothing, ours;
-    /// First members of a new cluster, including this conductor, each as `id@host:port`. The list must be the same on all of
-    /// them. They create the cluster as soon as all of them are running. An existing member ignores this option.
+    /// First members of a new cluster, including this conductor, each as `id@host:port`. The list
+    /// must be the same on all of them. They create the cluster as soon as all of them are running.
+    /// An existing member ignores this option.
     peers: Vec<Peer> = [], ours;
-    /// Addresses of members through which this conductor joins the cluster if its `data_dir` is empty or was lost. Without
-    /// `join` and `peers`, an empty `data_dir` requires `baton cluster init` or `baton cluster join` first.
+    /// Addresses of members through which this conductor joins the cluster if its `data_dir` is
+    /// empty or was lost. Without `join` and `peers`, an empty `data_dir` requires
+    /// `baton cluster init` or `baton cluster join` first.
     join: Vec<HostPort> = [], ours;
     /// Time without contact after which a voting member counts as lost. A non-voting member
     /// (learner) then gets its vote. Up to five conductors vote; further ones are learners, which
@@ -32,28 +36,33 @@ section! {
     voter_lost_after_ms: Millis = 30_000, ours, range(1000, 86_400_000);
     /// Interval between two heartbeats of the leader.
     heartbeat_interval_ms: Millis = 80, ours, range(10, 10_000);
-    /// Minimum time without a heartbeat, counted from the end of the leader's lease, after which a member starts an election.
-    /// With heartbeats of 80 ms and election timeouts of 250 to 500 ms, the cluster replaces a lost leader in about 0.9 s. If
-    /// the conductors are in different sites, use heartbeats of 250 ms and election timeouts of 1000 to 2000 ms.
+    /// Minimum time without a heartbeat, counted from the end of the leader's lease, after which a
+    /// member starts an election. With heartbeats of 80 ms and election timeouts of 250 to 500 ms,
+    /// the cluster replaces a lost leader in about 0.9 s. If the conductors are in different sites,
+    /// use heartbeats of 250 ms and election timeouts of 1000 to 2000 ms.
     election_timeout_min_ms: Millis = 250, ours, range(50, 60_000);
     /// Maximum of the same time. It is also the duration of the leader's lease.
     election_timeout_max_ms: Millis = 500, ours, range(100, 60_000);
-    /// Time for which a conductor manages its nodes after it has renewed its session. If it cannot renew the session, it stops
-    /// working after 80 % of this time, and the others take its nodes over after 120 %. With 500 ms and the election timeouts
-    /// above, others manage the nodes of a lost conductor after about 0.6 s, and those of a lost leader after about 1 s. If
-    /// the conductors are in different sites, use 2500.
+    /// Time for which a conductor manages its nodes after it has renewed its session. If it cannot
+    /// renew the session, it stops working after 80 % of this time, and the others take its nodes
+    /// over after 120 %. With 500 ms and the election timeouts above, others manage the nodes of a
+    /// lost conductor after about 0.6 s, and those of a lost leader after about 1 s. If the
+    /// conductors are in different sites, use 2500.
     session_ttl_ms: Millis = 500, ours, range(200, 60_000);
-    /// Number of log entries between two snapshots. A larger number makes snapshots rarer, but writes pause for longer while old
-    /// entries are deleted.
+    /// Number of log entries between two snapshots. A larger number makes snapshots rarer, but
+    /// writes pause for longer while old entries are deleted.
     snapshot_logs: u64 = 2000, ours, range(100, 20_000);
     /// Number of log entries that are kept after a snapshot, for members that are behind.
     snapshot_logs_kept: u64 = 1000, ours, range(0, 20_000);
-    /// File with the keys that encrypt the data directory and backups, which contain the passwords of BMCs. `baton cluster key`
-    /// prints a new key. The file has one key in each line: the first one encrypts, all of them decrypt. A credential that systemd
-    /// loads with `LoadCredential=keys:…` is in `/run/credentials/baton.service/keys`. Unset: nothing is encrypted.
+    /// File with the keys that encrypt the data directory and backups, which contain the passwords
+    /// of BMCs. `baton cluster key` prints a new key. The file has one key in each line: the first
+    /// one encrypts, all of them decrypt. A credential that systemd loads with
+    /// `LoadCredential=keys:…` is in `/run/credentials/baton.service/keys`. Unset: nothing is
+    /// encrypted.
     encryption_key_file: Option<PathBuf> = Nothing, ours;
-    /// CA certificate of the cluster, PEM. With `ca_file`, `cert_file` and `key_file`, conductors authenticate each other with
-    /// TLS. Without them, `listen` must be a loopback address. `baton cluster certs` creates all three files.
+    /// CA certificate of the cluster, PEM. With `ca_file`, `cert_file` and `key_file`, conductors
+    /// authenticate each other with TLS. Without them, `listen` must be a loopback address.
+    /// `baton cluster certs` creates all three files.
     ca_file: Option<PathBuf> = Nothing, ours;
     /// Certificate of this conductor, PEM. It must be issued for the name in `[DEFAULT] host`.
     cert_file: Option<PathBuf> = Nothing, ours;

@@ -41,23 +41,26 @@ section! {
     // --- Placement and locks ---
     /// Conductor group that this conductor serves.
     conductor_group: Group = "", live;
-    /// Rack in which this conductor is. It is a label for operators, and has no effect on which nodes the conductor gets.
+    /// Rack in which this conductor is. It is a label for operators, and has no effect on which
+    /// nodes the conductor gets.
     rack: String = "", ours;
-    /// How long a request waits for the lock of a node before the API returns 409. With 0 it does not wait.
+    /// How long a request waits for the lock of a node before the API returns 409. With 0 it does
+    /// not wait.
     node_lock_wait: Seconds = 10, ours, live, range(0, 300);
     /// After SIGTERM, how long running operations may take to finish or to be handed over to
     /// another conductor.
     graceful_shutdown_timeout: Seconds = 60, live, range(1, 86_400);
 
     // --- Power ---
-    /// Interval at which baton reads the power state of each node from its BMC. The reads are spread evenly over the
-    /// interval.
+    /// Interval at which baton reads the power state of each node from its BMC. The reads are
+    /// spread evenly over the interval.
     sync_power_state_interval: Interval = 120, live;
-    /// In Ironic, the number of power sync threads. baton has no such threads: it starts with 16 concurrent BMC calls for
-    /// each of these workers and then adapts the number to what the network can carry.
+    /// In Ironic, the number of power sync threads. baton has no such threads: it starts with 16
+    /// concurrent BMC calls for each of these workers and then adapts the number to what the
+    /// network can carry.
     sync_power_state_workers: u32 = 8, range(1, 10_000);
-    /// Number of failed power syncs in a row that baton tolerates. At the next one it sets the node to maintenance with the
-    /// fault `power failure`.
+    /// Number of failed power syncs in a row that baton tolerates. At the next one it sets the node
+    /// to maintenance with the fault `power failure`.
     power_state_sync_max_retries: u32 = 3, live, max(1000);
     /// What to do if the machine's power state differs from the recorded one. true: restore the
     /// recorded power state. false: record the state of the machine.
@@ -77,13 +80,13 @@ section! {
     power_on_interval_ms: Millis = 500, live, ours, range(10, 60_000);
     /// Whether single API requests to power on or reboot wait for `power_on_interval_ms` too.
     pace_api_power_on: bool = false, live, ours;
-    /// Whether machines that ran before their BMCs stopped responding, and are found off afterwards,
-    /// are started without an operator, however many they are.
+    /// Whether machines that ran before their BMCs stopped responding, and are found off
+    /// afterwards, are started without an operator, however many they are.
     power_on_after_outage: bool = false, live, ours;
     /// Interval at which baton tries to read a node with the fault `power failure` again.
     power_failure_recovery_interval: Interval = 300, live;
-    /// Age of the last successful power state read after which the node counts as stale and baton raises an alarm. 0: three
-    /// times `sync_power_state_interval`.
+    /// Age of the last successful power state read after which the node counts as stale and baton
+    /// raises an alarm. 0: three times `sync_power_state_interval`.
     power_state_stale_after: Seconds = 0, ours, live, max(86_400);
     /// How long a machine may take to reach the requested power state. Before that, its BMC may be
     /// busy or unresponsive for the same time.
@@ -94,7 +97,8 @@ section! {
     poweroff_in_cleanfail: bool = false, live, planned;
     /// Power off a node when servicing fails.
     poweroff_in_servicefail: bool = false, live, planned;
-    /// Keep the `health` of nodes up to date. It comes with the power state and costs no further request.
+    /// Keep the `health` of nodes up to date. It comes with the power state and costs no further
+    /// request.
     enable_health_monitoring: bool = true, live;
 
     // --- Timeouts of waiting states ---
@@ -118,8 +122,8 @@ section! {
     max_concurrent_clean: u32 = 50, live, min(1);
     /// Apply these two limits to each conductor group instead of the whole cluster.
     max_concurrent_per_conductor_group: bool = false, live, planned;
-    /// What happens to cleaning, deployment and service when a node is set to maintenance. true: they pause after the step that is
-    /// running. false: they fail.
+    /// What happens to cleaning, deployment and service when a node is set to maintenance. true:
+    /// they pause after the step that is running. false: they fail.
     allow_provisioning_in_maintenance: bool = true, live;
     /// Whether a node in the state `available` can be deleted.
     allow_deleting_available_nodes: bool = true, live;
@@ -129,8 +133,8 @@ section! {
     automatic_lessee_source: LesseeSource = "instance", live;
 
     // --- Cleaning and verifying ---
-    /// Clean a node when it is provided and after its instance is deleted. With the default, all disks are overwritten; see
-    /// `deploy.erase_devices_priority`.
+    /// Clean a node when it is provided and after its instance is deleted. With the default, all
+    /// disks are overwritten; see `deploy.erase_devices_priority`.
     automated_clean: bool = true, live;
     /// Source of the steps of automated cleaning.
     automated_cleaning_step_source: CleaningStepSource = "autogenerated", live;
@@ -150,8 +154,8 @@ section! {
     // --- Config drives ---
     /// Container in Swift, or folder in the S3 bucket, for `deploy.configdrive_use_object_store`.
     configdrive_swift_container: String = "ironic_configdrive_container";
-    /// How long a config drive in the object store can be read, in seconds. Swift then deletes it. In Ironic the default is two minutes
-    /// more than `deploy_callback_timeout`.
+    /// How long a config drive in the object store can be read, in seconds. Swift then deletes it.
+    /// In Ironic the default is two minutes more than `deploy_callback_timeout`.
     configdrive_swift_temp_url_duration: Seconds = 86_400, range(60, 604_800);
 
     // --- Images ---
@@ -159,8 +163,8 @@ section! {
     file_url_allowed_paths: Vec<String> = ["/var/lib/ironic"];
     /// Formats that images may have.
     permitted_image_formats: Vec<String> = ["raw", "gpt", "qcow2", "iso"];
-    /// Kernel that machines boot for deployment, cleaning, inspection and rescue, if their nodes have no `deploy_kernel` in
-    /// `driver_info`.
+    /// Kernel that machines boot for deployment, cleaning, inspection and rescue, if their nodes
+    /// have no `deploy_kernel` in `driver_info`.
     deploy_kernel: Option<String> = Nothing;
     /// Ramdisk that goes with `deploy_kernel`.
     deploy_ramdisk: Option<String> = Nothing;
@@ -171,7 +175,8 @@ section! {
     // --- History ---
     /// Keep a history of errors for each node.
     node_history: bool = true, live;
-    /// Number of history entries to keep for each node. This version keeps up to 64, and at most 32 KiB.
+    /// Number of history entries to keep for each node. This version keeps up to 64, and at most 32
+    /// KiB.
     node_history_max_entries: u32 = 300, live, max(10_000), planned;
     /// Number of days for which history entries are kept, regardless of their number.
     node_history_minimum_days: u32 = 0, live, max(36_500), planned;

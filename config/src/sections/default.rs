@@ -1,4 +1,5 @@
-//! `[DEFAULT]`: the name of this conductor, API authentication, enabled drivers, and defaults for new nodes.
+//! `[DEFAULT]`: the name of this conductor, API authentication, enabled drivers, and defaults for
+//! new nodes.
 
 use super::messaging::NotificationLevel;
 use crate::option::choice::choice;
@@ -21,17 +22,19 @@ choice! {
 }
 
 section! {
-    /// Name of this conductor, API authentication, enabled hardware types and interfaces, and defaults for new nodes.
+    /// Name of this conductor, API authentication, enabled hardware types and interfaces, and
+    /// defaults for new nodes.
     pub struct DefaultSection in "DEFAULT";
     fixed because "a conductor registers its name and drivers with the cluster when it starts";
 
-    /// Name of this conductor, as the API shows it in `conductor` and `reservation`. Unset: the host name of the machine.
+    /// Name of this conductor, as the API shows it in `conductor` and `reservation`. Unset: the
+    /// host name of the machine.
     host: Option<String> = Nothing;
-    /// How the API authenticates callers. With `noauth`, every caller is an administrator. `keystone` needs
-    /// `keystone_authtoken.auth_url`.
+    /// How the API authenticates callers. With `noauth`, every caller is an administrator.
+    /// `keystone` needs `keystone_authtoken.auth_url`.
     auth_strategy: AuthStrategy = "noauth";
-    /// File with the API users for `http_basic`: one `user:hash` per line, with bcrypt hashes as `htpasswd -nB` prints them.
-    /// baton reads a changed file again within a second.
+    /// File with the API users for `http_basic`: one `user:hash` per line, with bcrypt hashes as
+    /// `htpasswd -nB` prints them. baton reads a changed file again within a second.
     http_basic_auth_user_file: PathBuf = "/etc/ironic/htpasswd";
     /// Hardware types that nodes can have as `driver`.
     enabled_hardware_types: Vec<String> = ["ipmi", "redfish"], min(1);
@@ -47,7 +50,8 @@ section! {
     enabled_firmware_interfaces: Vec<String> = ["no-firmware"];
     /// Inspect interfaces that nodes can have.
     enabled_inspect_interfaces: Vec<String> = ["no-inspect", "redfish"];
-    /// Management interfaces that nodes can have. Unset: the first one that each hardware type supports.
+    /// Management interfaces that nodes can have. Unset: the first one that each hardware type
+    /// supports.
     enabled_management_interfaces: Option<Vec<String>> = Nothing;
     /// Network interfaces that nodes can have.
     enabled_network_interfaces: Vec<String> = ["flat", "noop"];
@@ -63,45 +67,46 @@ section! {
     enabled_vendor_interfaces: Vec<String> = ["ipmitool", "redfish", "no-vendor"];
     /// Deploy interfaces from which `autodetect` selects. The last one is the fallback.
     autodetect_deploy_interfaces: Vec<String> = ["ramdisk", "bootc", "direct"], planned;
-    /// BIOS interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// BIOS interface of a new node, unless the request sets one. Unset: the first enabled one that
+    /// the hardware type supports.
     default_bios_interface: Option<String> = Nothing;
-    /// Boot interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Boot interface of a new node, unless the request sets one. Unset: the first enabled one that
+    /// the hardware type supports.
     default_boot_interface: Option<String> = Nothing;
-    /// Console interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Console interface of a new node, unless the request sets one. Unset: the first enabled one
+    /// that the hardware type supports.
     default_console_interface: Option<String> = Nothing;
-    /// Deploy interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Deploy interface of a new node, unless the request sets one. Unset: the first enabled one
+    /// that the hardware type supports.
     default_deploy_interface: Option<String> = Nothing;
-    /// Firmware interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Firmware interface of a new node, unless the request sets one. Unset: the first enabled one
+    /// that the hardware type supports.
     default_firmware_interface: Option<String> = Nothing;
-    /// Inspect interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Inspect interface of a new node, unless the request sets one. Unset: the first enabled one
+    /// that the hardware type supports.
     default_inspect_interface: Option<String> = Nothing;
-    /// Management interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Management interface of a new node, unless the request sets one. Unset: the first enabled
+    /// one that the hardware type supports.
     default_management_interface: Option<String> = Nothing;
-    /// Network interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Network interface of a new node, unless the request sets one. Unset: the first enabled one
+    /// that the hardware type supports.
     default_network_interface: Option<String> = Nothing;
-    /// Power interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Power interface of a new node, unless the request sets one. Unset: the first enabled one
+    /// that the hardware type supports.
     default_power_interface: Option<String> = Nothing;
-    /// RAID interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// RAID interface of a new node, unless the request sets one. Unset: the first enabled one that
+    /// the hardware type supports.
     default_raid_interface: Option<String> = Nothing;
-    /// Rescue interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Rescue interface of a new node, unless the request sets one. Unset: the first enabled one
+    /// that the hardware type supports.
     default_rescue_interface: Option<String> = Nothing;
     /// Storage interface of a new node, unless the request sets one.
     default_storage_interface: String = "noop";
-    /// Vendor interface of a new node, unless the request sets one. Unset: the first enabled one that the hardware type
-    /// supports.
+    /// Vendor interface of a new node, unless the request sets one. Unset: the first enabled one
+    /// that the hardware type supports.
     default_vendor_interface: Option<String> = Nothing;
-    /// Convert qcow2 images to raw on this conductor. Otherwise the machine does it, which takes its memory.
+    /// Convert qcow2 images to raw on this conductor. Otherwise the machine does it, which takes
+    /// its memory.
     force_raw_images: bool = true;
     /// Maximum number of images that this conductor downloads at the same time.
     image_download_concurrency: u32 = 20, range(1, 1000);
@@ -109,15 +114,17 @@ section! {
     default_conductor_group: Group = "", live;
     /// Resource class of a new node, unless the request sets one.
     default_resource_class: Option<String> = Nothing, live;
-    /// Lowest level of the notifications that baton sends to RabbitMQ. Failures have `error`, all others `info`. Unset: none are sent.
+    /// Lowest level of the notifications that baton sends to RabbitMQ. Failures have `error`, all
+    /// others `info`. Unset: none are sent.
     notification_level: Option<NotificationLevel> = Nothing;
     /// Topics that get each notification.
     versioned_notifications_topics: Vec<String> = ["ironic_versioned_notifications"], min(1);
     /// Exchange to which notifications are sent.
     control_exchange: String = "ironic";
-    /// Default of `oslo_messaging_notifications.transport_url`. baton uses RabbitMQ for nothing else.
+    /// Default of `oslo_messaging_notifications.transport_url`. baton uses RabbitMQ for nothing
+    /// else.
     transport_url: Option<TransportUrl> = Nothing;
-    /// Ironic's option for rolling upgrades. baton does not need it: the cluster starts to use the features of a new version
-    /// when all conductors run that version.
+    /// Ironic's option for rolling upgrades. baton does not need it: the cluster starts to use the
+    /// features of a new version when all conductors run that version.
     pin_release_version: Option<String> = Nothing, planned;
 }

@@ -1,4 +1,4 @@
-//! `[deploy]`, `[agent]` and `[pxe]`: what takes place inside machines.
+//! `[deploy]`, `[agent]` and `[pxe]`: deployment, the deploy agent and network boot.
 
 use crate::option::choice::choice;
 use crate::option::kinds::{Seconds, Subnet};
@@ -42,24 +42,27 @@ section! {
     listen: Option<SocketAddr> = Nothing, ours;
     /// URL under which machines and their BMCs reach `listen`. Unset: `http://` and `listen`.
     http_url: Option<String> = Nothing;
-    /// The networks in which machines run the deploy agent. Only callers from there get an agent's token or can send inspection
-    /// data, at `listen` and at the port of the API. Empty: all callers, but with Keystone none at the API.
+    /// The networks in which machines run the deploy agent. Only callers from there get an agent's
+    /// token or can send inspection data, at `listen` and at the port of the API. Empty: all
+    /// callers, but with Keystone none at the API.
     agent_networks: Vec<Subnet> = [], ours, live;
-    /// Follow redirects of image servers to other hosts with private addresses. Only set this if you trust all servers that users
-    /// take images from: they could make baton request any address of your network.
+    /// Follow redirects of image servers to other hosts with private addresses. Only set this if
+    /// you trust all servers that users take images from: they could make baton request any address
+    /// of your network.
     allow_private_redirects: bool = false, ours;
-    /// Keep config drives in an object store instead of the records of the nodes: in that of `[s3]` if it is set, else in Swift.
-    /// Drives of about 1 MiB and more need this.
+    /// Keep config drives in an object store instead of the records of the nodes: in that of `[s3]`
+    /// if it is set, else in Swift. Drives of about 1 MiB and more need this.
     configdrive_use_object_store: bool = false;
-    /// Leave machines running with the deploy agent after cleaning and inspection, so that the next deployment need not boot it.
+    /// Leave machines running with the deploy agent after cleaning and inspection, so that the next
+    /// deployment need not boot it.
     fast_track: bool = false, live;
     /// Reboot the machine anyway if its agent has sent no heartbeat for this time, in seconds.
     fast_track_timeout: Seconds = 300, live, range(0, 300);
-    /// Priority of the clean step that overwrites all disks. 0 disables it. Unset: the priority that the deploy agent gives it,
-    /// which is 10.
+    /// Priority of the clean step that overwrites all disks. 0 disables it. Unset: the priority
+    /// that the deploy agent gives it, which is 10.
     erase_devices_priority: Option<u32> = Nothing;
-    /// Priority of the clean step that removes partition tables and file systems. 0 disables it. Unset: the priority that the
-    /// deploy agent gives it, which is 99.
+    /// Priority of the clean step that removes partition tables and file systems. 0 disables it.
+    /// Unset: the priority that the deploy agent gives it, which is 99.
     erase_devices_metadata_priority: Option<u32> = Nothing;
     /// Use ATA Secure Erase on disks that support it, instead of overwriting them.
     enable_ata_secure_erase: bool = true;
@@ -91,8 +94,9 @@ section! {
     max_command_attempts: u32 = 3, range(1, 100);
     /// Accept MD5 checksums of images.
     allow_md5_checksum: bool = true;
-    /// Let the agent install GRUB: for partition images, and on the disks of a software RAID that boots in BIOS mode. It then runs
-    /// programs of the image as root. Without this, such deployments fail.
+    /// Let the agent install GRUB: for partition images, and on the disks of a software RAID that
+    /// boots in BIOS mode. It then runs programs of the image as root. Without this, such
+    /// deployments fail.
     enable_bios_bootloader_install: bool = false, live;
     /// When to collect the logs of the deploy agent.
     deploy_logs_collect: CollectLogs = "on_failure";
@@ -103,7 +107,8 @@ section! {
     deploy_logs_storage_backend: LogsBackend = "local";
     /// Container in Swift, or folder in the S3 bucket, for these logs.
     deploy_logs_swift_container: String = "ironic_deploy_logs_container";
-    /// Days after which Swift deletes them; 0 for never. In S3, a lifecycle rule of the bucket has to do this.
+    /// Days after which Swift deletes them; 0 for never. In S3, a lifecycle rule of the bucket has
+    /// to do this.
     deploy_logs_swift_days_to_expire: u32 = 30, range(0, 36_500);
 }
 

@@ -8,6 +8,7 @@ section! {
     pub struct FakeSection in "fake";
     fixed because "conductors read this option only when they start";
 
-    /// Duration of each power action in seconds: `"n"`, or `"a,b"` for a random duration between a and b.
+    /// Duration of each power action in seconds: `"n"`, or `"a,b"` for a random duration between a
+    /// and b.
     power_delay: FakeDelay = "0", live;
 }

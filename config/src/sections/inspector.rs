@@ -1,4 +1,4 @@
-//! `[inspector]`: how machines are inspected, and what becomes of the findings.
+//! `[inspector]`: how machines are inspected, and how the results are processed.
 
 use crate::option::choice::choice;
 use crate::option::kinds::{Devices, NamedSubnet};
@@ -46,7 +46,7 @@ choice! {
     }
 }
 
-/// Ironic's default.
+/// Returns Ironic's default for `cpu_capabilities`.
 fn cpu_flags() -> Raw {
     <BTreeMap<String, String> as crate::option::Kind>::from_text(
         "vmx:cpu_vt,svm:cpu_vt,aes:cpu_aes,pse:cpu_hugepages,pdpe1gb:cpu_hugepages_1g,smx:cpu_txt",
@@ -58,15 +58,17 @@ section! {
     pub struct InspectorSection in "inspector";
     fixed because "how machines are inspected is decided when the conductor starts";
 
-    /// What an inspection does besides setting properties and ports. `validate-interfaces` and the hooks after it in this list
-    /// always run.
+    /// What an inspection does besides setting properties and ports. `validate-interfaces` and the
+    /// hooks after it in this list always run.
     hooks: Vec<Hook> = [];
     /// Which network cards get a port: those with a link, all, those with an IP address, the one
     /// that the machine has booted from, or none. Ironic's default is `pxe`.
     add_ports: AddPorts = "connected";
-    /// Which ports a node keeps: all, those whose card is in the machine, or those that `add_ports` chooses.
+    /// Which ports a node keeps: all, those whose card is in the machine, or those that `add_ports`
+    /// chooses.
     keep_ports: KeepPorts = "all";
-    /// Leave `pxe_enabled` set only on the port that the machine has booted from, if that is known. Ironic's default is true.
+    /// Leave `pxe_enabled` set only on the port that the machine has booted from, if that is known.
+    /// Ironic's default is true.
     update_pxe_enabled: bool = false;
     /// For the hook `cpu-capabilities`: the capability that each CPU flag sets.
     cpu_capabilities: BTreeMap<String, String> = cpu_flags();
@@ -79,17 +81,19 @@ section! {
     physical_network_cidr_map: Vec<NamedSubnet> = [];
     /// For the hook `extra-hardware`: drop all rows if one does not have four items.
     extra_hardware_strict: bool = false;
-    /// Further kernel parameters for inspection and discovery, such as `ipa-inspection-collectors=default,pci-devices`.
+    /// Further kernel parameters for inspection and discovery, such as
+    /// `ipa-inspection-collectors=default,pci-devices`.
     extra_kernel_params: String = "";
     /// Power off the machine when the agent has inspected it. With `deploy.fast_track` it stays on
     /// in any case.
     power_off: bool = true;
-    /// If false, a machine for which baton has no ramdisk or no port boots from your own PXE servers to be inspected.
+    /// If false, a machine for which baton has no ramdisk or no port boots from your own PXE
+    /// servers to be inspected.
     require_managed_boot: bool = true;
 }
 
 impl InspectorSection {
-    /// The options as `model` has them.
+    /// Converts the section to the options type of `model`.
     #[must_use]
     pub fn options(&self) -> InspectionOptions {
         InspectionOptions {

@@ -10,7 +10,7 @@ section! {
 
     /// Minimum time between two commands to the same BMC. Reads of the power state do not count.
     min_command_interval: Seconds = 5, live, range(0, 300);
-    /// Tell the BMC to keep the boot device for longer than 60 seconds. `ipmi_disable_boot_timeout` in a node's `driver_info`
-    /// overrides this option.
+    /// Tell the BMC to keep the boot device for longer than 60 seconds. `ipmi_disable_boot_timeout`
+    /// in a node's `driver_info` overrides this option.
     disable_boot_timeout: bool = true;
 }

@@ -1,4 +1,5 @@
-//! `[keystone_authtoken]` and `[oslo_policy]`: who checks the tokens of API users, and what they may do.
+//! `[keystone_authtoken]` and `[oslo_policy]`: the validation of API users' tokens, and their
+//! permissions.
 
 use crate::option::kinds::Seconds;
 use crate::option::raw::Nothing;
@@ -6,8 +7,8 @@ use crate::option::section::section;
 use std::path::PathBuf;
 
 section! {
-    /// The Keystone service that checks the tokens of API users, with `DEFAULT.auth_strategy` = `keystone`. baton needs no
-    /// account in it.
+    /// The Keystone service that checks the tokens of API users, with `DEFAULT.auth_strategy` =
+    /// `keystone`. baton needs no account in it.
     pub struct KeystoneSection in "keystone_authtoken";
     fixed because "the Keystone client is created when the conductor starts";
 
@@ -29,6 +30,7 @@ section! {
     pub struct PolicySection in "oslo_policy";
     fixed because "the rules are read when the conductor starts";
 
-    /// YAML file with rules that replace Ironic's default ones, as for Ironic. Unset: the default rules.
+    /// YAML file with rules that replace Ironic's default ones, as for Ironic. Unset: the default
+    /// rules.
     policy_file: Option<PathBuf> = Nothing;
 }

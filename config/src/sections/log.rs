@@ -20,8 +20,8 @@ section! {
     pub struct LogSection in "log";
     fixed because "the log format is set when the process starts";
 
-    /// Lowest level that is logged: `error`, `warn`, `info`, `debug` or `trace`. Levels can be set for each crate:
-    /// `info,baton_bmc=debug`.
+    /// Lowest level that is logged: `error`, `warn`, `info`, `debug` or `trace`. Levels can be set
+    /// for each crate: `info,baton_bmc=debug`.
     level: String = "info", ours, live;
     /// Format of a log line.
     format: LogFormat = "text", ours;

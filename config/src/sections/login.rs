@@ -1,5 +1,5 @@
-//! [`Login`]: how baton logs in at Keystone to use another service, and where that service is. The options have the names of
-//! keystoneauth, and are the same for each service.
+//! [`Login`]: how baton logs in at Keystone to use another service, and where that service is. The
+//! options have the names of keystoneauth, and are the same for each service.
 
 use baton_model::secret::Secret;
 use std::path::PathBuf;
@@ -162,7 +162,8 @@ pub struct Login {
 }
 
 impl Login {
-    /// Whether it says how to log in, or that this is not necessary.
+    /// Whether `auth_type` or `auth_url` is set, so that the section has a login of its own or
+    /// explicitly needs none.
     #[must_use]
     pub const fn is_set(&self) -> bool {
         self.auth_type.is_some() || self.auth_url.is_some()

@@ -1,4 +1,5 @@
-//! `[oslo_messaging_notifications]` and `[oslo_messaging_rabbit]`: the broker that gets notifications.
+//! `[oslo_messaging_notifications]` and `[oslo_messaging_rabbit]`: the broker that gets
+//! notifications.
 
 use crate::option::choice::choice;
 use crate::option::kinds::TransportUrl;
@@ -34,24 +35,28 @@ choice! {
 }
 
 section! {
-    /// Where notifications go, if `DEFAULT.notification_level` or `sensor_data.send_sensor_data` is set.
+    /// Where notifications go, if `DEFAULT.notification_level` or `sensor_data.send_sensor_data` is
+    /// set.
     pub struct NotificationsSection in "oslo_messaging_notifications";
     fixed because "the client of RabbitMQ is created when the conductor starts";
 
     /// Format of the messages. With `noop`, none are sent.
     driver: NotificationDriver = "messagingv2";
-    /// The RabbitMQ servers: `rabbit://user:password@host:port,user:password@host:port/vhost`. Unset: `DEFAULT.transport_url`.
+    /// The RabbitMQ servers:
+    /// `rabbit://user:password@host:port,user:password@host:port/vhost`. Unset: `DEFAULT.transport_url`.
     transport_url: Option<TransportUrl> = Nothing;
     /// Topics that get the periodic sensor readings. Empty: they are not sent.
     topics: Vec<String> = ["notifications"];
 }
 
 section! {
-    /// The connection to RabbitMQ, and how baton creates an exchange or a queue that is missing. Use the values that the listeners have.
+    /// The connection to RabbitMQ, and how baton creates an exchange or a queue that is missing.
+    /// Use the values that the listeners have.
     pub struct RabbitSection in "oslo_messaging_rabbit";
     fixed because "the client of RabbitMQ is created when the conductor starts";
 
-    /// Connect with TLS. The certificate of a server must be issued for its name in `transport_url`.
+    /// Connect with TLS. The certificate of a server must be issued for its name in
+    /// `transport_url`.
     ssl: bool = false;
     /// CA certificates for the servers, in PEM. Unset: those of the system.
     ssl_ca_file: Option<PathBuf> = Nothing;
@@ -63,6 +68,7 @@ section! {
     amqp_durable_queues: bool = false;
     /// The queues are quorum queues. They and the exchange are then always durable.
     rabbit_quorum_queue: bool = false;
-    /// How often a quorum queue delivers a message again before it drops it. 0: the default of RabbitMQ.
+    /// How often a quorum queue delivers a message again before it drops it. 0: the default of
+    /// RabbitMQ.
     rabbit_quorum_delivery_limit: u32 = 0;
 }

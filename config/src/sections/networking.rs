@@ -6,7 +6,8 @@ use crate::option::section::section;
 use std::path::PathBuf;
 
 section! {
-    /// Networks without Neutron: baton sets the switch ports of nodes with the network interface `ironic-networking`.
+    /// Networks without Neutron: baton sets the switch ports of nodes with the network interface
+    /// `ironic-networking`.
     pub struct NetworkingSection in "ironic_networking";
     fixed because "the clients of the switches are created when the conductor starts";
 
@@ -14,7 +15,8 @@ section! {
     switch_config_file: Option<PathBuf> = Nothing;
     /// VLANs that baton may put machines into. A switch can override this list.
     allowed_vlans: Vlans = "1-4094";
-    /// Network of machines that run neither an instance nor the deploy agent. Unset: `native_vlan` of the switch.
+    /// Network of machines that run neither an instance nor the deploy agent. Unset: `native_vlan`
+    /// of the switch.
     idle_network: Option<PortVlans> = Nothing;
     /// Network in which machines are deployed, and the default for the other networks. Unset: that
     /// of the instance.

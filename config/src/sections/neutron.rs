@@ -1,4 +1,5 @@
-//! `[neutron]`: the network service, which puts machines into the networks of their users and of the deploy agent.
+//! `[neutron]`: the network service, which puts machines into the networks of their users and of
+//! the deploy agent.
 
 use super::login::login_section;
 use crate::option::kinds::Seconds;
@@ -47,7 +48,8 @@ login_section! {
     /// ports are active, and fail if Neutron cannot bind them. `fail_on_binding_failure` in the
     /// `driver_info` of a node overrides it, also for `flat`.
     fail_on_port_binding_failure: bool = true;
-    /// Deploy, inspect and rescue nodes that have `disable_power_off` and the network interface `neutron`. Their machines change
-    /// networks while they run, so the system of a tenant is in the network of the deploy agent for some seconds.
+    /// Deploy, inspect and rescue nodes that have `disable_power_off` and the network interface
+    /// `neutron`. Their machines change networks while they run, so the system of a tenant is in
+    /// the network of the deploy agent for some seconds.
     allow_disabling_power_off: bool = false;
 }

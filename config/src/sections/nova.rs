@@ -12,9 +12,11 @@ login_section! {
     fixed because "the Nova client is created when the conductor starts";
     service "compute";
 
-    /// Send power events to Nova. If this is set to false, events that already exist are still sent.
+    /// Send power events to Nova. If this is set to false, events that already exist are still
+    /// sent.
     send_power_notifications: bool = true, live;
-    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`, or `none` together with
-    /// `endpoint_override`. Unset: there is no Nova service, and baton sends no events.
+    /// Authentication method: `password` (or `v3password`), `v3applicationcredential`, `v3token`,
+    /// or `none` together with `endpoint_override`. Unset: there is no Nova service, and baton
+    /// sends no events.
     auth_type: Option<String> = Nothing;
 }

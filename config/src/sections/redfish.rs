@@ -15,8 +15,8 @@ section! {
     pub struct RedfishSection in "redfish";
     fixed because "the Redfish client is created when the conductor starts";
 
-    /// Authentication method for nodes without `redfish_auth_type` in `driver_info`. `auto` uses a session, and HTTP Basic if
-    /// the BMC has no free session.
+    /// Authentication method for nodes without `redfish_auth_type` in `driver_info`. `auto` uses a
+    /// session, and HTTP Basic if the BMC has no free session.
     auth_type: RedfishAuth = "auto";
     /// Timeout for opening a connection.
     connect_timeout: Seconds = 30, live, range(1, 600);
@@ -24,11 +24,14 @@ section! {
     /// a new login for every read. baton uses at most half of its open file limit (`LimitNOFILE`,
     /// `ulimit -n`).
     connection_cache_size: u32 = 100_000, range(1, 1_000_000);
-    /// CA certificates (PEM file or directory) for nodes whose `redfish_verify_ca` is true or unset. Unset: the public CAs.
+    /// CA certificates (PEM file or directory) for nodes whose `redfish_verify_ca` is true or
+    /// unset. Unset: the public CAs.
     verify_ca: Option<PathBuf> = Nothing;
-    /// Minimum TLS version. Unset: 1.2. baton cannot connect to BMCs that support only TLS 1.0 or 1.1.
+    /// Minimum TLS version. Unset: 1.2. baton cannot connect to BMCs that support only TLS 1.0 or
+    /// 1.1.
     tls_minimum_version: Option<TlsMinimum> = Nothing;
-    /// How many times baton tries to set the boot device while the BMC is busy, for example during the power-on self-test.
+    /// How many times baton tries to set the boot device while the BMC is busy, for example during
+    /// the power-on self-test.
     post_boot_retry_attempts: u32 = 6, live, range(1, 100);
     /// Delay before the first retry. The delay grows up to six times this value.
     post_boot_retry_delay: Seconds = 5, live, range(1, 300);

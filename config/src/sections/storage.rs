@@ -1,4 +1,5 @@
-//! `[swift]`, `[s3]` and `[oci]`: object stores for logs and config drives, and registries with images.
+//! `[swift]`, `[s3]` and `[oci]`: object stores for logs and config drives, and registries with
+//! images.
 
 use super::login::login_section;
 use crate::option::kinds::Seconds;
@@ -50,6 +51,7 @@ section! {
     /// Use HTTP if TLS with a registry fails. Credentials and images can then be read and modified
     /// in transit.
     permit_fallback_to_http_transport: bool = false;
-    /// Path of a PEM file with CA certificates, or `"true"` for those of the system, or `"false"` to accept every certificate.
+    /// Path of a PEM file with CA certificates, or `"true"` for those of the system, or `"false"`
+    /// to accept every certificate.
     verify_ca: String = "true";
 }

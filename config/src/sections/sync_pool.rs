@@ -4,22 +4,23 @@ use crate::option::kinds::Seconds;
 use crate::option::section::section;
 
 section! {
-    /// The sync pool, which schedules all calls to BMCs: limits, rates, and what happens to BMCs that do not respond.
+    /// The sync pool, which schedules all calls to BMCs: limits, rates, and what happens to BMCs
+    /// that do not respond.
     pub struct SyncPoolSection in "sync_pool";
     fixed because "the sync pool is created when the conductor starts";
 
-    /// Maximum number of concurrent BMC calls. baton adapts the actual number to the network, starting with 16 for each of
-    /// `conductor.sync_power_state_workers`.
+    /// Maximum number of concurrent BMC calls. baton adapts the actual number to the network,
+    /// starting with 16 for each of `conductor.sync_power_state_workers`.
     in_flight_max: u32 = 2048, ours, live, range(1, 100_000);
     /// Number of concurrent BMC calls that baton always allows, even if the network loses packets.
     in_flight_min: u32 = 8, ours, live, range(1, 10_000);
     /// Number of additional concurrent BMC calls for requests of users when the limit is reached.
     user_reserve: u32 = 16, ours, live, max(10_000);
-    /// Maximum number of concurrent BMC calls in one address block, which is usually one rack. One BMC never gets more than
-    /// one call at a time.
+    /// Maximum number of concurrent BMC calls in one address block, which is usually one rack. One
+    /// BMC never gets more than one call at a time.
     in_flight_per_block: u32 = 64, ours, live, range(1, 100_000);
-    /// Maximum number of concurrent calls to BMCs that did not respond to the last call. These calls do not count towards
-    /// `in_flight_max`.
+    /// Maximum number of concurrent calls to BMCs that did not respond to the last call. These
+    /// calls do not count towards `in_flight_max`.
     suspects_max: u32 = 512, ours, live, range(1, 100_000);
     /// Maximum number of such calls in one address block.
     suspects_per_block: u32 = 16, ours, live, range(1, 100_000);
@@ -27,16 +28,18 @@ section! {
     block_prefix_ipv4: u8 = 24, ours, range(8, 32);
     /// Prefix length of an IPv6 address block.
     block_prefix_ipv6: u8 = 64, ours, range(16, 128);
-    /// Maximum number of packets per second to all BMCs. 100,000 small packets use a tenth of a 1 Gbit/s link, and allow
-    /// baton to read 10,000 machines in about a second after a takeover. Set a lower value for a slower link.
+    /// Maximum number of packets per second to all BMCs. 100,000 small packets use a tenth of a 1
+    /// Gbit/s link, and allow baton to read 10,000 machines in about a second after a takeover. Set
+    /// a lower value for a slower link.
     packets_per_second: u32 = 100_000, ours, live, range(10, 10_000_000);
-    /// Timeout of a power state read from a BMC whose speed is not known yet; three times as long if a user waits for it.
-    /// Later reads have a timeout that baton derives from the measured speed.
+    /// Timeout of a power state read from a BMC whose speed is not known yet; three times as long
+    /// if a user waits for it. Later reads have a timeout that baton derives from the measured
+    /// speed.
     read_timeout: Seconds = 5, ours, live, range(1, 60);
     /// Minimum of the derived timeout.
     read_timeout_min: Seconds = 2, ours, live, range(1, 60);
-    /// Maximum of the derived timeout; twice as long if baton has to log in first. A BMC that needs longer counts as not
-    /// responding.
+    /// Maximum of the derived timeout; twice as long if baton has to log in first. A BMC that needs
+    /// longer counts as not responding.
     read_timeout_max: Seconds = 15, ours, live, range(1, 300);
     /// Number of calls without response after which the circuit breaker of a BMC opens, so that
     /// baton only probes it.
@@ -46,9 +49,10 @@ section! {
     /// Maximum delay between two probes. Keep it below `conductor.power_failure_recovery_interval`,
     /// so that each recovery attempt calls the BMC.
     breaker_open_max: Seconds = 120, ours, live, range(1, 3600);
-    /// How long baton does not call a BMC that has refused a login. New credentials, the end of a maintenance, and requests of
-    /// users allow a login earlier, up to three refused logins per BMC in this time, and two in a twelfth of it. Many BMCs lock
-    /// the account for some minutes after failed logins, and each new attempt extends the lock.
+    /// How long baton does not call a BMC that has refused a login. New credentials, the end of a
+    /// maintenance, and requests of users allow a login earlier, up to three refused logins per BMC
+    /// in this time, and two in a twelfth of it. Many BMCs lock the account for some minutes after
+    /// failed logins, and each new attempt extends the lock.
     auth_breaker_open: Seconds = 900, ours, live, range(1, 86_400);
     /// Maximum number of BMC calls that wait in the queue.
     queue_max: u32 = 131_072, ours, live, range(100, 10_000_000);

@@ -3,7 +3,8 @@
 use super::{Given, Value};
 use crate::problem::Place;
 
-/// Prefix of baton's variables. Section and option are separated by two underscores, because their names contain single ones.
+/// Prefix of baton's variables. Section and option are separated by two underscores, because their
+/// names contain single ones.
 pub(crate) const PREFIX: &str = "BATON__";
 
 /// The environment variables that concern the configuration.
@@ -36,7 +37,8 @@ impl Environment {
         Self(ours)
     }
 
-    /// The options that they set. A name without a second `__` has an empty key, which no section has.
+    /// Returns the options that the variables set. A name without a second `__` gets an empty key,
+    /// which matches no option.
     pub(crate) fn given(&self) -> impl Iterator<Item = Given> {
         self.0.iter().map(|(name, value)| {
             let rest = name.strip_prefix(PREFIX).unwrap_or(name);
@@ -56,7 +58,7 @@ impl Environment {
     }
 }
 
-/// Names only: a value may be a credential.
+/// Prints only the names, because a value may be a credential.
 impl std::fmt::Debug for Environment {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_set()

@@ -30,10 +30,12 @@ pub(crate) fn read(path: &Path) -> Result<String, Problem> {
     Ok(text)
 }
 
-/// Everything that the text sets, in its order; `file` names it in places.
+/// Returns the assignments in `text`, in order, and the errors. `file` is the name for error
+/// locations.
 ///
 /// # Errors
-/// All syntax errors, or the values that stand outside of a section or have no meaning here (dates).
+/// All syntax errors, or else the values that are outside of a section or of an unsupported type
+/// (dates).
 pub(crate) fn parse(file: &str, text: &str) -> (Vec<Given>, Vec<Problem>) {
     let lines = Lines { file, text };
     let (document, errors) = DeTable::parse_recoverable(text);
@@ -114,7 +116,8 @@ fn raw(value: &Spanned<DeValue<'_>>) -> Option<Raw> {
     })
 }
 
-/// Operators who are used to oslo.config forget quotes and brackets, and the parser does not explain it.
+/// Adds a hint to a parser message: operators who are used to oslo.config forget quotes and
+/// brackets, which the parser does not explain.
 fn hinted(message: &str) -> String {
     let bare_value = ["quoted", "invalid", "unexpected key or value"]
         .iter()
@@ -142,7 +145,8 @@ impl Lines<'_> {
         }
     }
 
-    /// Syntax errors in the order of the file, one a line: the parser's further ones in a line are guesses.
+    /// Returns the syntax errors in file order, only the first of each line: the parser's further
+    /// errors in a line are guesses.
     fn syntax(&self, errors: &[toml::de::Error]) -> Vec<Problem> {
         let mut found: Vec<_> = errors
             .iter()

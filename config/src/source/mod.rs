@@ -1,4 +1,4 @@
-//! The sources of values: the file and the environment. They do not know the options.
+//! The sources of values: the file and the environment. They are parsed without the option table.
 
 pub(crate) mod env;
 pub(crate) mod file;
@@ -6,7 +6,7 @@ pub(crate) mod file;
 use crate::option::raw::Raw;
 use crate::problem::Place;
 
-/// A value from one of the sources.
+/// An assignment of an option from one of the sources.
 pub(crate) struct Given {
     pub(crate) section: String,
     pub(crate) key: String,
@@ -14,7 +14,7 @@ pub(crate) struct Given {
     pub(crate) place: Place,
 }
 
-/// A value with a TOML type, or a text whose type only the option knows.
+/// A value with a TOML type, or a text that is parsed according to the option's kind.
 pub(crate) enum Value {
     Typed(Raw),
     Text(String),

@@ -1,4 +1,5 @@
-//! What operators and their tools write into configuration files.
+//! The compatibility contract for configuration files: options and values that were accepted must
+//! stay accepted.
 
 #[path = "../../../tests/contract/kept.rs"]
 mod kept;
@@ -7,7 +8,8 @@ use crate::parse;
 use baton_config::{Config, Problem, Spec, renamed};
 use std::collections::BTreeSet;
 
-/// `api.port = 8080` as a file has it. That other options are missing for it is no matter.
+/// Whether an assignment such as `api.port = 8080` is accepted in a file. Contradictions with other
+/// options are ignored.
 fn is_accepted(line: &str) -> bool {
     let Some((section, assignment)) = line.split_once('.') else {
         return false;
@@ -21,7 +23,8 @@ fn is_accepted(line: &str) -> bool {
     )
 }
 
-/// What an option takes, and the values that its description names: the words of a choice, and the ends of a range.
+/// Returns the contract lines of an option: its kind, and assignments of the values that its
+/// description names (the values of a choice and the ends of a range).
 fn lines(name: &str, spec: &Spec) -> Vec<String> {
     let kind = spec
         .kind

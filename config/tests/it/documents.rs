@@ -1,4 +1,5 @@
-//! The sample file and the reference are those of the table, and the table is complete.
+//! Tests that the sample file and the reference match the option table, and that the table is
+//! complete.
 
 use crate::parse;
 use baton_config::sections::AuthStrategy;
@@ -77,7 +78,7 @@ fn every_default_is_what_its_line_says_and_within_its_bounds() {
     }
 }
 
-/// A runbook is copied as it stands, so what it shows must start and must be safe.
+/// Operators copy the runbook's configuration unchanged, so it must be valid and secure.
 #[test]
 fn the_runbook_shows_a_configuration_that_authenticates_and_encrypts() {
     let runbook = in_repository("docs/how-to/create-a-cluster.md");
@@ -99,7 +100,7 @@ fn no_option_of_the_table_is_also_refused_as_one_of_ironics() {
     for (instead, mut names) in baton_config::ironic::refused() {
         let known = names.find(|name| config.specs().any(|spec| spec.name() == *name));
         assert_eq!(known, None, "in both tables");
-        // What the text sends an operator to must exist.
+        // An option that the text recommends instead must exist.
         for named in instead.split('`').skip(1).step_by(2) {
             if let Some((section, key)) = named.split_once('.')
                 && config

@@ -1,4 +1,4 @@
-//! All errors are reported together, each with its place and what to do.
+//! Tests that all errors are reported together, each with its location and a remedy.
 
 use crate::{env, parse, problems};
 use baton_config::{Config, Environment};

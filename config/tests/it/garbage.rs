@@ -1,10 +1,10 @@
-//! Whatever stands in a file or a variable: an answer, never a panic.
+//! Tests that any content of a file or variable gives a result, never a panic.
 
 use crate::{env, parse};
 use baton_config::{Config, Environment, Raw, Spec};
 use proptest::prelude::*;
 
-/// A value of some kind, mostly of the wrong one.
+/// Generates a value of a random kind, which is wrong for most options.
 fn value() -> impl Strategy<Value = String> {
     prop_oneof![
         any::<i64>().prop_map(|number| number.to_string()),
@@ -17,7 +17,7 @@ fn value() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Any option, by its place in the table.
+/// Generates a random option of the table.
 fn option() -> impl Strategy<Value = Spec> {
     prop::sample::select(Config::default().specs().cloned().collect::<Vec<_>>())
 }
@@ -46,7 +46,8 @@ fn check_value(spec: &Spec, value: &str) -> bool {
     true
 }
 
-/// A random sample misses most options, so a new one would first be tried by some later seed.
+/// Covers every option, because a random sample misses most and would test a new option only with
+/// some later seed.
 #[test]
 fn every_option_shows_a_text_again_or_hides_it_or_refuses_it() {
     let text = r#""rabbit://user:s3cret@broker""#;

@@ -1,4 +1,4 @@
-//! What SIGHUP may change.
+//! Tests of which options a reload with SIGHUP may change.
 
 use crate::parse;
 use baton_config::{Config, diff_live};

@@ -1,4 +1,4 @@
-//! Precedence of defaults, file and environment, and what `config show` says about it.
+//! Tests of the precedence of defaults, file and environment, and of how `config show` reports it.
 
 use crate::{env, parse};
 use baton_config::{Config, Environment};

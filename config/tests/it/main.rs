@@ -1,4 +1,5 @@
-//! What the rest of baton and an operator rely on: texts of errors, precedence, documents that match the table.
+//! Tests of the behaviour that operators and other crates rely on: error messages, precedence, and
+//! documents that match the option table.
 
 mod contract;
 mod documents;
@@ -9,18 +10,18 @@ mod loading;
 
 use baton_config::{Config, ConfigErrors, Environment};
 
-/// The configuration of a text, without an environment.
+/// Parses a configuration without environment variables.
 fn parse(text: &str) -> Result<Config, ConfigErrors> {
     Config::parse("baton.toml", text, &Environment::empty())
 }
 
-/// The problems of a text, one line each.
+/// Returns the error messages for an invalid configuration, one line each.
 fn problems(text: &str) -> Vec<String> {
     let errors = parse(text).expect_err("a problem was expected");
     errors.problems.iter().map(ToString::to_string).collect()
 }
 
-/// An environment of these variables.
+/// Creates an environment with these variables.
 fn env(pairs: &[(&str, &str)]) -> Environment {
     Environment::from_pairs(
         pairs

@@ -18,7 +18,7 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum How {
-    /// At once, telling nobody.
+    /// At once, without a command to the BMC.
     #[default]
     BehindTheBack,
     /// As a command, with the machine's delays.

@@ -34,7 +34,7 @@ struct ClearFaultsBody {
     kinds: Option<Vec<FaultKind>>,
 }
 
-/// Reads faults one by one, so that an error names the one it is in.
+/// Parses the faults one by one, so that an error can name the invalid fault.
 fn read_faults(faults: OneOrMany) -> Result<Vec<Fault>, Problem> {
     let values = match faults {
         OneOrMany::Many(values) => values,

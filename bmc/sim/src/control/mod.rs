@@ -1,8 +1,9 @@
-//! The control endpoint of a farm: HTTP and JSON, on loopback. It looks at machines, pulls the plug behind
-//! everybody's back, sets and clears faults one by one or for ranges, and tells what each BMC saw.
+//! The control endpoint of a farm: HTTP and JSON, on loopback. It shows machines, changes their
+//! power without a BMC command, sets and clears faults for single machines or ranges, and reports
+//! each BMC's counters.
 //!
-//! Every route, with examples, is in `docs/develop/bmc-sim.md`. Errors are `{"error": {"code", "message"}}` and say what was
-//! wrong and what is allowed.
+//! Every route, with examples, is in `docs/develop/bmc-sim.md`. Errors are
+//! `{"error": {"code", "message"}}` and state what was wrong and what is allowed.
 
 mod change;
 mod faults;
@@ -29,12 +30,12 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Largest request body: the widest of them, a list of every fault, is below 2 KiB.
+/// Maximum size of a request body. The largest valid body, a list of every fault, is below 2 KiB.
 const BODY_MAX: usize = 64 * 1024;
 type Farm = State<Arc<Shared>>;
 type Outcome = Result<Response, Problem>;
 
-/// Why a request is refused.
+/// An error response of the control endpoint.
 #[derive(Debug)]
 struct Problem {
     status: StatusCode,
@@ -88,7 +89,7 @@ fn ok(body: &Value) -> Outcome {
     Ok(reply(StatusCode::OK, body))
 }
 
-/// Serves until `stop` is cancelled, then lets answers in flight finish.
+/// Serves until `stop` is cancelled, then waits for the connection tasks to end.
 pub(super) async fn serve(shared: Arc<Shared>, listener: TcpListener, stop: CancellationToken) {
     let router = router(shared);
     let tasks = TaskTracker::new();
@@ -213,7 +214,7 @@ fn with<R>(
     }
 }
 
-/// A machine as it is written in a path: its number, or its name `sim-00007`.
+/// Parses a machine in a URL path: its number, or its name such as `sim-00007`.
 fn number(farm: &Shared, machine: &str) -> Result<u32, Problem> {
     machine
         .strip_prefix("sim-")

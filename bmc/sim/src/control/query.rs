@@ -1,4 +1,4 @@
-//! Query strings: known keys only, with clear refusals.
+//! Parses query strings, and rejects unknown keys.
 
 use super::Problem;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Routes that look: machines, journals, edges, counters, the authority's certificate.
+//! Read-only routes: machines, journals, power edges, counters and the CA certificate.
 
 use super::{Farm, Outcome, Problem, Query, number, ok, page, view, with};
 use crate::core::Contacts;
@@ -98,7 +98,7 @@ pub(super) async fn reset_counters(State(farm): Farm) -> Outcome {
     ok(&json!({"reset": farm.total(), "now_ms": now.0}))
 }
 
-/// One short row for each machine, since a bench asks for all of them at once.
+/// Returns one short row for each machine, because a benchmark requests all machines at once.
 pub(super) async fn contacts(State(farm): Farm, RawQuery(query): RawQuery) -> Outcome {
     let query = Query::parse(query.as_deref(), &["offset", "limit"])?;
     let (offset, limit) = query.page()?;

@@ -1,12 +1,12 @@
-//! Which machines a request means: `all`, `ipmi`, `redfish`, or numbers and ranges such as `0-99,200`; of those,
-//! optionally only a fraction, chosen by the farm's seed.
+//! Selects the machines of a request: `all`, `ipmi`, `redfish`, or numbers and ranges such as
+//! `0-99,200`. Optionally only a fraction of them is selected, determined by the farm's seed.
 
 use crate::draw::Draw;
 use crate::farm::Shared;
 
-/// Ranges in one selection; more are better sent as several requests.
+/// Maximum number of ranges in one selection; more need several requests.
 const RANGES_MAX: usize = 1000;
-/// Apart from the lanes of the BMCs themselves.
+/// Mixed into the seed, so that the selection is independent of the BMCs' own random streams.
 const SELECTION_SEED: u64 = 0x005e_1ec7;
 
 /// A parsed selection.
@@ -48,7 +48,7 @@ impl Selection {
         Ok(Self { who, fraction })
     }
 
-    /// The machines of the farm that are meant, in order.
+    /// Returns the numbers of the selected machines, in order.
     pub(super) fn of<'a>(&'a self, farm: &'a Shared) -> impl Iterator<Item = u32> + 'a {
         (0..farm.total()).filter(move |machine| {
             let named = match &self.who {

@@ -1,4 +1,4 @@
-//! How machines, journals and faults look as JSON.
+//! JSON representations of machines, journals and faults.
 
 use crate::bmc::Bmc;
 use crate::farm::Shared;
@@ -19,7 +19,7 @@ const fn power(reading: PowerReading) -> &'static str {
     }
 }
 
-/// A line of the list.
+/// Returns a machine's entry in the machine list.
 pub(super) fn summary(farm: &Shared, machine: u32) -> Option<Value> {
     let info = farm.info(machine)?;
     let now = farm.now();
@@ -79,7 +79,7 @@ pub(super) fn faults(bmc: &Bmc) -> Value {
         .collect()
 }
 
-/// A line of the journal.
+/// Returns a journal entry as JSON.
 pub(super) fn entry(entry: &Entry) -> Value {
     let mut shown = json!({
         "seq": entry.seq, "at_ms": entry.at.0, "via": entry.origin.via,

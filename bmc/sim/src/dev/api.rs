@@ -1,4 +1,4 @@
-//! A client of the APIs on this machine, which may still be starting, or be between two leaders.
+//! A client for the local APIs, which may still be starting or be electing a leader.
 
 use super::Failure;
 use bytes::Bytes;
@@ -11,15 +11,16 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long one request may take: a failover, and the node's lock.
+/// Timeout of one request; allows for a failover and for waiting for the node's lock.
 const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 
-/// How long a request is repeated. A machine with twenty busy programs on two cores takes half a minute to elect a leader.
+/// How long a request is retried. A machine with twenty busy programs on two cores takes half a
+/// minute to elect a leader.
 pub(super) const PATIENCE: Duration = Duration::from_secs(180);
 
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// An API on this machine.
+/// A client for an API on a loopback port.
 #[derive(Clone)]
 pub(super) struct Api {
     client: Client<HttpConnector, Full<Bytes>>,
@@ -32,7 +33,7 @@ impl Api {
         Self { client, port }
     }
 
-    /// The status and the answer, null if it is empty.
+    /// Sends a request, and returns the status and the JSON body (null if empty).
     pub(super) async fn ask(
         &self,
         method: &Method,
@@ -57,7 +58,7 @@ impl Api {
         Ok((status, value))
     }
 
-    /// Asks again while nobody answers, or while the answer is "not now" (409, 503).
+    /// Sends a request, and retries while it fails or the status is 409 or 503.
     pub(super) async fn insist(
         &self,
         method: Method,

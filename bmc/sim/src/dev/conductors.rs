@@ -11,11 +11,11 @@ use tokio::process::{Child, Command};
 /// How long a conductor may take to stop before it is killed.
 const STOP_LIMIT: Duration = Duration::from_secs(15);
 
-/// How soon a death is told.
+/// How often to check whether a conductor has exited.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// What nodes may use: the defaults, and every fake interface beside them, so that a machine can go through states for which
-/// it has no deploy agent.
+/// The enabled interfaces: the defaults plus every fake interface, so that a machine can go through
+/// states for which it has no deploy agent.
 const INTERFACES: &str = r#"enabled_hardware_types = ["fake-hardware", "ipmi", "redfish", "manual-management"]
 enabled_bios_interfaces = ["no-bios", "redfish", "fake"]
 enabled_boot_interfaces = ["ipxe", "pxe", "redfish-virtual-media", "redfish-https", "fake"]
@@ -71,12 +71,13 @@ pub(super) fn config(
     )
 }
 
-/// The same for any version: the first release refuses to start with interfaces that it does not know.
+/// Adapts `config` to any baton version: the first release refuses to start with unknown
+/// interfaces.
 pub(super) fn for_any_version(config: &str) -> String {
     config.replace(r#""redfish-ssh", "redfish-graphical", "#, "")
 }
 
-/// The same with timers for which the user of a demo can wait.
+/// Shortens the timers in `config`, so that the user of a demo does not wait long.
 pub(super) fn for_demo(config: &str) -> String {
     let timers = "power_state_sync_max_retries = 1\npower_failure_recovery_interval = 10\n";
     config.replace("[conductor]\n", &format!("[conductor]\n{timers}"))
@@ -86,7 +87,7 @@ fn directory(data: &Path, number: u8) -> PathBuf {
     data.join(format!("conductor-{number}"))
 }
 
-/// The port of the first conductor's API when this data was used last.
+/// Returns the first conductor's API port from the previous run with this data directory.
 pub(super) fn api_port(data: &Path) -> Option<u16> {
     let config = fs::read_to_string(directory(data, 1).join("baton.toml")).ok()?;
     let (_, api) = config.split_once("[api]\nport = ")?;
@@ -99,7 +100,7 @@ pub(super) struct Conductor {
     config: PathBuf,
     log: PathBuf,
     child: Child,
-    /// Its end was told.
+    /// Whether the exit of the process has been reported to the user.
     is_told: bool,
 }
 
@@ -144,7 +145,7 @@ impl Conductor {
         )
     }
 
-    /// An error if the process has ended.
+    /// Returns an error if the process has exited.
     pub(super) fn check(&mut self) -> Result<(), Failure> {
         let Some(status) = self.child.try_wait()? else {
             return Ok(());
@@ -169,7 +170,7 @@ impl Conductor {
         }
     }
 
-    /// Waits for its end, and kills it if that does not come.
+    /// Waits for the process to exit, and kills it after `STOP_LIMIT`.
     pub(super) async fn wait(mut self, say: fn(&str)) {
         let ended = tokio::time::timeout(STOP_LIMIT, self.child.wait()).await;
         if ended.is_err() {
@@ -181,7 +182,7 @@ impl Conductor {
     }
 }
 
-/// Tells of conductors that end. Never returns by itself.
+/// Reports conductors that exit. Returns only on an error.
 pub(super) async fn watch(
     program: &Path,
     cluster: &mut [Conductor],

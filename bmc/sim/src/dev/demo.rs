@@ -1,5 +1,5 @@
-//! `baton dev --demo`: a fleet in which things happen: machines are deployed, BMCs are silent or refuse the login, a conductor
-//! has died, and a rack loses its power and gets it back.
+//! `baton dev --demo`: a scripted scenario. Machines are deployed, BMCs stop responding or refuse
+//! logins, a conductor dies, and a rack loses its power and gets it back.
 
 use super::api::{Api, LOOK_EVERY};
 use super::images::DevImages;
@@ -10,7 +10,8 @@ use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The first has broken BMCs, the second loses its power, and the last one is deployed.
+/// Number of racks. The first has broken BMCs, the second loses its power, and the last one is
+/// deployed.
 const RACKS: u32 = 4;
 
 /// Time for the user to look at each stage of the outage, or to resume the machines.
@@ -19,12 +20,12 @@ const PAUSE: Duration = Duration::from_secs(30);
 /// How long one stage may take: several failed reads, with the back-off of the circuit breaker.
 const STAGE_LIMIT: Duration = Duration::from_secs(900);
 
-/// The machines of a rack, which is counted from 1.
+/// Returns the machines of rack `number`, which is counted from 1.
 const fn rack(number: u32, nodes: u32) -> Range<u32> {
     nodes * (number - 1) / RACKS..nodes * number / RACKS
 }
 
-/// `3-7`, as the simulator selects machines.
+/// Formats a range in the simulator's selection syntax, such as `3-7`.
 fn numbers(machines: &Range<u32>) -> String {
     format!("{}-{}", machines.start, machines.end - 1)
 }
@@ -41,7 +42,7 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
     let api = Api::new(ports.api(1));
     let image = images.url("disk.raw");
     let source = json!([{"op": "add", "path": "/instance_info/image_source", "value": image}]);
-    // Those with Redfish boot from virtual media, which takes a moment less.
+    // The Redfish machines boot from virtual media, which is slightly faster.
     for number in rack(RACKS, nodes) {
         let path = format!("/v1/nodes/sim-{number:05}");
         api.insist(Method::PATCH, &path, source.clone()).await?;
@@ -59,7 +60,7 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
     let rotated = json!({"machines": "1,2", "username": "admin", "password": "rotated"});
     must(&machines, Method::PUT, "/v1/faults", silent).await?;
     must(&machines, Method::PUT, "/v1/credentials", rotated).await?;
-    // A session outlasts its password.
+    // Open sessions survive a password change, so end them.
     for number in [1, 2] {
         let path = format!("/v1/machines/{number}/sessions");
         must(&machines, Method::DELETE, &path, Value::Null).await?;
@@ -67,7 +68,7 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
     Ok(())
 }
 
-/// Waits until a selector has this many nodes.
+/// Waits until the selector `query` matches `count` nodes.
 async fn until_selected(admin: &Api, query: &str, count: usize) -> Result<(), Failure> {
     let path = format!("/admin/v1/fleet?select={query}");
     let reached = async {
@@ -99,7 +100,7 @@ pub(super) async fn outage(ports: &Ports, nodes: u32, say: fn(&str)) -> Result<(
             must(&admin, Method::POST, "/admin/v1/racks/assign", body).await?;
         }
     }
-    // Some are off, and have to be off afterwards too.
+    // Some machines stay off, and must still be off after the outage.
     let running = dark.start..dark.end - (dark.end - dark.start) / 5;
     for number in running.clone() {
         let path = format!("/v1/nodes/sim-{number:05}/states/power");

@@ -15,10 +15,10 @@ use tokio::time::{Instant, sleep};
 /// Machines enrolled at once.
 const AT_ONCE: usize = 32;
 
-/// How often the user is told what is still awaited.
+/// Interval between progress messages while waiting.
 const TELL_EVERY: Duration = Duration::from_secs(10);
 
-/// Waits until every conductor answers and knows that all are alive.
+/// Waits until every conductor responds and reports all conductors as alive.
 pub(super) async fn wait_until_ready(
     ports: &Ports,
     cluster: &mut [Conductor],
@@ -47,7 +47,7 @@ pub(super) async fn wait_until_ready(
     Ok(())
 }
 
-/// Whether a conductor knows that all are alive; if not, what is missing.
+/// Checks that a conductor reports `wanted` live conductors. The error describes what is missing.
 async fn sees_all(api: &Api, wanted: usize) -> Result<(), String> {
     let answer = api.ask(&Method::GET, "/v1/conductors", &Value::Null).await;
     let (200, answer) = answer.map_err(|_| "its API does not respond yet")? else {
@@ -62,7 +62,8 @@ async fn sees_all(api: &Api, wanted: usize) -> Result<(), String> {
     }
 }
 
-/// Enrolls what is not enrolled yet. The number of machines that are, and what is wrong with the others.
+/// Enrolls the machines that are not enrolled yet. Returns the number of enrolled machines, and an
+/// error message for each of the others.
 pub(super) async fn enroll(
     ports: &Ports,
     farm: &Farm,
@@ -104,7 +105,7 @@ pub(super) async fn enroll(
     Ok((enrolled, problems))
 }
 
-/// What the API is told of a machine.
+/// Returns the body of the request that creates the machine's node.
 fn node(machine: &MachineInfo, ca: &Path) -> Value {
     let (driver, info) = match (&machine.ipmi, &machine.redfish) {
         (Some(address), _) => {
@@ -131,7 +132,7 @@ fn node(machine: &MachineInfo, ca: &Path) -> Value {
     };
     let mut node = json!({
         "name": machine.name, "resource_class": "baremetal", "driver": driver, "driver_info": info,
-        // Nova complains of machines without it.
+        // Nova warns about nodes without `cpu_arch`.
         "properties": {"cpu_arch": "x86_64"},
     });
     if driver == "redfish" {
@@ -140,18 +141,18 @@ fn node(machine: &MachineInfo, ca: &Path) -> Value {
     node
 }
 
-/// A machine on its way to `available`.
+/// A machine to enroll and bring to `available`.
 struct Machine {
     name: String,
-    /// What the API is told of it.
+    /// The body of the request that creates the node.
     node: Value,
-    /// That of the port by which it boots, if it does.
+    /// The MAC address of the boot port, if the machine boots.
     address: Option<String>,
 }
 
 impl Machine {
-    /// Asks one conductor after another, from `first` on, until the machine is there. A node that somebody has done something with
-    /// since it was enrolled is left as it is.
+    /// Brings the node to `available`, using the conductors in turn, starting with index `first`. A
+    /// node that somebody has moved to another state since its enrollment is left unchanged.
     async fn enroll(&self, apis: &[Api], first: usize) -> Result<(), String> {
         let deadline = Instant::now() + PATIENCE;
         let mut last = "its power state was not read".to_owned();
@@ -170,7 +171,8 @@ impl Machine {
         Err(format!("{name} is not available after {limit} s: {last}"))
     }
 
-    /// Takes the node one step further; whether it has arrived. Whatever is refused may be taken at the next try.
+    /// Makes the next enrollment request, and returns whether the node is finished. A refused
+    /// request may succeed at the next attempt.
     async fn step(&self, api: &Api) -> Result<bool, Failure> {
         let path = format!("/v1/nodes/{}", self.name);
         let (status, found) = api.ask(&Method::GET, &path, &Value::Null).await?;
@@ -207,7 +209,8 @@ impl Machine {
         Ok(())
     }
 
-    /// By which the machine boots, if it does and has none yet: the answer to an earlier try may have been lost.
+    /// Creates the boot port, if the machine boots. Checks first whether the port exists, because
+    /// the response to an earlier attempt may have been lost.
     async fn add_port(&self, api: &Api, node: &Value) -> Result<(), Failure> {
         let Some(address) = &self.address else {
             return Ok(());
@@ -221,8 +224,9 @@ impl Machine {
         Ok(())
     }
 
-    /// The BMCs of a data directory that is used again may have other ports than the last time. The password goes along, since baton
-    /// sends none that it knows to a new address.
+    /// Updates the BMC address, because the BMCs of a reused data directory may have other ports
+    /// than in the previous run. The password is sent too, since baton never sends a stored
+    /// password to a new address.
     async fn correct_address(&self, api: &Api, path: &str, found: &Value) -> Result<(), Failure> {
         let (wanted, known) = (&self.node["driver_info"], &found["driver_info"]);
         let places = ["ipmi_port", "redfish_address", "redfish_verify_ca"];
@@ -240,8 +244,8 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
-    /// An API with one new node, whose port is there as soon as somebody has asked for it: the answers to `requests` requests, and what
-    /// was asked.
+    /// Serves `requests` requests as an API with one new node, and returns their methods and paths.
+    /// The node's port exists as soon as its creation was requested.
     async fn answer(listener: TcpListener, requests: usize) -> Vec<String> {
         let mut asked: Vec<String> = Vec::new();
         while asked.len() < requests {

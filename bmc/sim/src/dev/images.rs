@@ -1,4 +1,5 @@
-//! What the simulated machines are deployed with: a kernel and a ramdisk in name only, and a small disk image.
+//! The images for deploying simulated machines: a placeholder kernel and ramdisk, and a small disk
+//! image.
 
 use super::Failure;
 use std::fs;
@@ -16,7 +17,7 @@ impl DevImages {
         fs::write(images.path("kernel"), "a kernel\n")?;
         fs::write(images.path("ramdisk"), "a ramdisk\n")?;
         fs::write(images.path("bootloader"), "a boot loader\n")?;
-        // A disk with one Linux partition of 1 MiB that begins after 1 MiB, as the last sectors of a boot record say it.
+        // A disk whose master boot record lists one Linux partition of 1 MiB at an offset of 1 MiB.
         let mut disk = vec![0; 2 << 20];
         let entry = [0x80, 0, 0, 0, 0x83, 0, 0, 0, 0, 8, 0, 0, 0, 8, 0, 0];
         for (at, bytes) in [(446, &entry[..]), (510, b"\x55\xaa")] {

@@ -1,7 +1,9 @@
-//! `baton dev`: simulated machines, and a cluster of conductors that manages them, to try things out.
+//! `baton dev`: simulated machines, and a cluster of conductors that manages them, to try things
+//! out.
 //!
-//! The conductors are processes of their own, so that they can be killed; the machines live in this one. A conductor that dies
-//! stays dead until the user starts it again with the command that is printed.
+//! The conductors are processes of their own, so that they can be killed; the machines live in this
+//! one. A conductor that dies stays dead until the user starts it again with the command that is
+//! printed.
 
 mod api;
 mod conductors;
@@ -24,14 +26,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Machines that also boot what they are told. To look at each of them ten times a second costs more than that is worth in
-/// larger fleets, which are there to be measured.
+/// Largest fleet whose machines also boot. Booting needs a poll of every machine ten times a
+/// second, which costs too much in larger fleets; those are meant for measurements.
 const BOOTING_MAX: u32 = 2000;
 
-/// Why the cluster does not run, in words for its user.
+/// An error of `baton dev`, with a message for the user.
 pub type Failure = Box<dyn Error + Send + Sync>;
 
-/// `baton dev`
+/// The options of `baton dev`.
 #[derive(Clone, Debug, Args)]
 pub struct DevArgs {
     /// Number of simulated machines.
@@ -62,8 +64,8 @@ pub struct DevArgs {
     /// Data directory. Default: a temporary directory that is removed at the end.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Run a demo scenario with deployments, BMC failures, a conductor crash, and the power outage of a
-    /// rack with its recovery.
+    /// Run a demo scenario with deployments, BMC failures, a conductor crash, and the power outage
+    /// of a rack with its recovery.
     #[arg(long)]
     demo: bool,
     /// The `baton` executable that the conductors run, such as another version. Default: this one.
@@ -75,12 +77,13 @@ pub struct DevArgs {
 }
 
 impl DevArgs {
-    /// The ports that the cluster will use.
+    /// Chooses and reserves the ports of the cluster.
     ///
     /// # Errors
-    /// [`Failure`] if somebody else uses some of them.
+    /// [`Failure`] if some of the ports are in use.
     pub fn ports(&self) -> Result<Ports, Failure> {
-        // Members find each other where they were, so a cluster that is started again keeps its ports.
+        // Members look for each other at their previous addresses, so a restarted cluster keeps its
+        // ports.
         let before = self.data_dir.as_deref().and_then(conductors::api_port);
         let wanted = self.api_port.or(before);
         let ports = Ports::choose(wanted, self.conductors);
@@ -94,8 +97,8 @@ impl DevArgs {
         })
     }
 
-    /// Runs the cluster until `stop` ends, and tells with `say` what there is. `nova` is the section of the conductors'
-    /// configuration that leads to the compute service.
+    /// Runs the cluster until `stop` completes, and passes status lines to `print`. `nova` is the
+    /// section of the conductors' configuration that points to the compute service.
     ///
     /// # Errors
     /// [`Failure`]
@@ -229,7 +232,7 @@ impl DevArgs {
     }
 }
 
-/// Enrolls the machines once all conductors are there.
+/// Enrolls the machines once all conductors are ready, and prints how to use the cluster.
 async fn bring_up(
     ports: &Ports,
     farm: &Farm,

@@ -1,22 +1,24 @@
-//! Which port of this machine is whose.
+//! Assigns the local ports of `baton dev`.
 //!
-//! Each conductor has a row of ten ports. The last one of each row carries nothing: this process holds it while the cluster runs, so
-//! that of two clusters that start at the same moment only one gets the row.
+//! Each conductor has a row of ten ports. The last port of each row serves nothing: this process
+//! keeps it bound as a lock while the cluster runs, so that only one of two clusters that start at
+//! the same moment gets the row.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
-/// Ports of each conductor, counted from that of its API. The simulators have some of the first conductor's.
+/// Number of ports of each conductor, starting at its API port. The simulators use some ports in
+/// the first conductor's row.
 const ROW: u16 = 10;
 
-/// The ports of simulated BMCs beside the usual port of the API.
+/// The IPMI and Redfish ports of the simulated BMCs when the API has its default port.
 const USUAL_BMCS: (u16, u16) = (6230, 8443);
 
-/// Where free ports are looked for: rows below 32768, from where Linux hands out ports to outgoing connections
-/// (`ip_local_port_range`).
+/// Start of the range that is searched for free ports. The range ends below 32768, where Linux
+/// begins to assign ports to outgoing connections (`ip_local_port_range`).
 const FREE_FROM: u16 = 18_000;
 const FREE_ROWS: u16 = 1400;
 
-/// See the module.
+/// The reserved ports of one `baton dev` cluster.
 #[derive(Debug)]
 pub struct Ports {
     first: u16,
@@ -26,10 +28,11 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// The port of the first conductor's API, as Ironic's.
+    /// The default port of the first conductor's API, the same as Ironic's.
     pub(super) const USUAL: u16 = 6385;
 
-    /// Ports from `first` on; for 0, free ones; for `None`, the usual ones or, if somebody has them, free ones.
+    /// Reserves ports from `first` on. 0 selects free ports. `None` selects the default ports, or
+    /// free ports if the defaults are in use.
     pub(super) fn choose(first: Option<u16>, conductors: u8) -> Option<Self> {
         match first {
             None => Self::take(Self::USUAL, conductors).or_else(|| Self::free(conductors)),
@@ -39,14 +42,14 @@ impl Ports {
     }
 
     fn free(conductors: u8) -> Option<Self> {
-        // Clusters that start at the same time begin to look at different places.
+        // Clusters that start at the same time begin their search at different rows.
         let offset = u16::try_from(std::process::id() % u32::from(FREE_ROWS)).unwrap_or(0);
         (0..FREE_ROWS)
             .map(|row| FREE_FROM + (offset + row) % FREE_ROWS * ROW)
             .find_map(|first| Self::take(first, conductors))
     }
 
-    /// The rows from `first` on, if nobody has any of their ports.
+    /// Reserves the rows from `first` on, if all their ports are free.
     fn take(first: u16, conductors: u8) -> Option<Self> {
         let end = first.checked_add(ROW * u16::from(conductors))?;
         let held = (first..end)
@@ -72,7 +75,7 @@ impl Ports {
         })
     }
 
-    /// Whether these are the ports that the documents name.
+    /// Whether these are the default ports, which the documentation names.
     pub(super) const fn are_usual(&self) -> bool {
         self.first == Self::USUAL
     }
@@ -93,7 +96,7 @@ impl Ports {
         self.api(conductor) + 2
     }
 
-    /// Where machines fetch their files.
+    /// The port of the file server from which machines boot.
     pub(super) const fn files(&self, conductor: u8) -> u16 {
         self.api(conductor) + 3
     }
@@ -102,12 +105,12 @@ impl Ports {
         self.first + 5
     }
 
-    /// Those of IPMI and Redfish.
+    /// The IPMI port and the Redfish port.
     pub(super) const fn bmcs(&self) -> (u16, u16) {
         self.bmcs
     }
 
-    /// Where the compute service is awaited.
+    /// The port at which the conductors expect the compute service.
     #[must_use]
     pub const fn compute(&self) -> u16 {
         self.first + 8
@@ -123,7 +126,7 @@ impl Ports {
     }
 }
 
-/// Whether nobody listens there, on whichever address.
+/// Whether `port` is free for TCP and UDP on all addresses.
 fn is_free(port: u16) -> bool {
     let any = (Ipv4Addr::UNSPECIFIED, port);
     TcpListener::bind(any).is_ok() && UdpSocket::bind(any).is_ok()

@@ -1,4 +1,5 @@
-//! What a farm looks like: how many BMCs of which kind, where they listen, how they behave.
+//! The configuration of a farm: the number of BMCs of each kind, their addresses and their
+//! behaviour.
 
 use crate::account::Account;
 use crate::core::Limits;
@@ -13,26 +14,28 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How BMCs are told apart on the network.
+/// How BMCs are distinguished on the network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// One address each, counting up from `first`, all on one port. Cheapest: a few wildcard sockets serve them all.
-    /// Only addresses of 127.0.0.0/8 are allowed; port 0 lets the system choose one.
+    /// One address each, counting up from `first`, all on one port. Cheapest: a few wildcard
+    /// sockets serve them all. Only addresses of 127.0.0.0/8 are allowed; port 0 lets the system
+    /// choose one.
     Addresses {
         /// The first BMC's address.
         first: Ipv4Addr,
-        /// Everybody's port.
+        /// The port of all BMCs.
         port: u16,
     },
-    /// One port each, counting up from `first`, all on one address. One file descriptor each. Port 0 lets the system
-    /// choose a port for each.
+    /// One port each, counting up from `first`, all on one address. One file descriptor each. Port
+    /// 0 lets the system choose a port for each.
     Ports {
-        /// Everybody's address.
+        /// The address of all BMCs.
         address: IpAddr,
         /// The first BMC's port.
         first: u16,
     },
-    /// Redfish only: one listener for all, told apart by the path `/bmc/<machine>/redfish/v1/`.
+    /// Redfish only: one listener for all BMCs, which are distinguished by the path
+    /// `/bmc/<machine>/redfish/v1/`.
     Paths {
         /// The listener.
         at: SocketAddr,
@@ -49,31 +52,35 @@ pub enum Initial {
     Off,
     /// Even numbers on, odd ones off.
     Alternate,
-    /// As they were when they were recorded; others off.
+    /// Machines that replay a recording have the recorded state; the others are off.
     Recorded,
 }
 
-/// What runs on the machines while they are on.
+/// The software that runs on the machines while they are on.
 #[derive(Clone, Debug)]
 pub enum Guests {
-    /// What they are told to boot; from a ramdisk with the deploy agent, a simulated one.
+    /// Machines boot from their configured boot device. A ramdisk with the deploy agent starts a
+    /// simulated agent.
     Agents {
-        /// Where machines that boot over the network get their first script, as DHCP would tell them: the first that answers.
+        /// URLs of the initial iPXE script for network boot, as DHCP would provide. The first URL
+        /// that responds is used.
         scripts: Vec<String>,
         /// Where the agents listen, each on a free port.
         address: IpAddr,
-        /// How the agent answers.
+        /// The version of ironic-python-agent to imitate.
         version: AgentVersion,
         /// How long a step of the agent takes.
         step: Duration,
     },
-    /// This program, one for each machine, with the number of the machine, its MAC address, and what it boots from: `disk`, `network`
-    /// or the address of the image in its virtual drive. It is killed when the machine is switched off, and switches it off when it
-    /// ends.
+    /// Runs this program once for each machine that is on. Its arguments are the machine's number,
+    /// MAC address and boot source: `disk`, `network` or the URL of the image in the virtual drive.
+    /// The program is killed when the machine is switched off, and the machine is switched off when
+    /// the program exits.
     Program(PathBuf),
 }
 
-/// A farm. Machines are numbered from 0: first those that speak IPMI only, then Redfish only, then both.
+/// A farm. Machines are numbered from 0: first those that speak IPMI only, then Redfish only, then
+/// both.
 #[derive(Clone, Debug)]
 pub struct FarmConfig {
     /// Machines that speak IPMI only.
@@ -88,7 +95,7 @@ pub struct FarmConfig {
     pub redfish_layout: Layout,
     /// Redfish over TLS.
     pub tls: bool,
-    /// The authority's certificate is written here, for `redfish_verify_ca`.
+    /// The CA certificate is written to this file, for `redfish_verify_ca`.
     pub ca_file: Option<PathBuf>,
     /// Where the control endpoint listens, if it is wanted.
     pub control: Option<SocketAddr>,
@@ -96,29 +103,30 @@ pub struct FarmConfig {
     pub accounts: Vec<Account>,
     /// The IPMI key K_G of every BMC.
     pub kg: Option<Secret<Vec<u8>>>,
-    /// Whose firmware is imitated; several take turns.
+    /// The vendor firmware to imitate; several are assigned round-robin.
     pub personalities: Vec<&'static Personality>,
-    /// What the machines that speak Redfish answer, in turns: recordings of real ones. Without any, what their personality does.
+    /// Recordings of real BMCs, assigned round-robin to the Redfish machines. If empty, the
+    /// personality determines the responses.
     pub trees: Vec<Arc<Tree>>,
     /// Session limits of every BMC.
     pub limits: Limits,
     /// Delays of every machine.
     pub timing: Timing,
-    /// First power state.
+    /// The initial power state.
     pub initial: Initial,
     /// Entries kept in the journal and in the activity of each machine; one takes about 100 bytes.
     pub journal_room: u16,
-    /// A shared bottleneck.
+    /// A simulated network switch that limits the traffic of all BMCs.
     pub switch: Option<SwitchLimits>,
-    /// Same seed, same session ids, losses and delays.
+    /// The same seed gives the same session ids, losses and delays.
     pub seed: u64,
-    /// Machines boot what they are told; `None`: they only have power.
+    /// The software that machines boot. With `None`, machines have only a power state.
     pub guests: Option<Guests>,
 }
 
 impl Default for FarmConfig {
-    /// No machine, user `admin` with password `password`, instant power, IPMI from 127.1.0.1 on port 6230 and Redfish
-    /// over TLS from 127.2.0.1 on port 8443, no control endpoint.
+    /// No machine, user `admin` with password `password`, instant power, IPMI from 127.1.0.1 on
+    /// port 6230 and Redfish over TLS from 127.2.0.1 on port 8443, no control endpoint.
     fn default() -> Self {
         Self {
             ipmi: 0,

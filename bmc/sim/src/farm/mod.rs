@@ -1,5 +1,6 @@
-//! The farm: simulated BMCs with sockets. Owns the listeners, the clock and the tasks; decides nothing about IPMI,
-//! Redfish or power. All state of a BMC is behind one short lock per BMC that is never held across an await.
+//! The farm: simulated BMCs with sockets. It owns the listeners, the clock and the tasks, and has
+//! no IPMI, Redfish or power logic. The state of each BMC is behind one lock, which is held briefly
+//! and never across an await.
 
 pub mod config;
 mod http;
@@ -32,20 +33,20 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Why a farm does not start.
+/// An error that prevents a farm from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum FarmError {
-    /// The configuration makes no sense.
+    /// The configuration is invalid.
     #[error("{0}")]
     Config(String),
-    /// A socket could not be had.
+    /// A socket could not be bound.
     #[error("cannot listen on {at} for {what}")]
     Bind {
-        /// For what.
+        /// The service that needs the socket.
         what: &'static str,
-        /// Where.
+        /// The address to bind.
         at: SocketAddr,
-        /// The system's reason.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
@@ -56,19 +57,19 @@ pub enum FarmError {
         u64::from(*wanted) * 2 + 1000
     )]
     TooManyFiles {
-        /// For what.
+        /// The service that needs the sockets.
         what: &'static str,
         /// How many were opened.
         opened: u32,
         /// How many are needed.
         wanted: u32,
     },
-    /// The authority's certificate could not be written.
+    /// The CA certificate could not be written.
     #[error("cannot write the CA certificate to {}", path.display())]
     CaFile {
-        /// Where.
+        /// The path of the file.
         path: PathBuf,
-        /// The system's reason.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
@@ -119,7 +120,7 @@ impl Farm {
     /// Binds every socket and starts to serve.
     ///
     /// # Errors
-    /// The configuration makes no sense, a socket cannot be had, or the CA file cannot be written.
+    /// The configuration is invalid, a socket cannot be bound, or the CA file cannot be written.
     pub async fn start(config: FarmConfig) -> Result<Self, FarmError> {
         let census = Census::of(&config)?;
         place::check(config.ipmi_layout, census.ipmi(), "ipmi")?;
@@ -189,7 +190,7 @@ impl Farm {
         self.shared.info(number)
     }
 
-    /// Whether the machines boot what they are told.
+    /// Whether the machines boot guests, instead of having only a power state.
     #[must_use]
     pub const fn boots(&self) -> bool {
         self.boots
@@ -201,20 +202,20 @@ impl Farm {
         self.control
     }
 
-    /// The authority's certificate, if Redfish speaks TLS.
+    /// Returns the CA certificate, if Redfish uses TLS.
     #[must_use]
     pub fn ca_pem(&self) -> Option<&str> {
         self.shared.ca_pem()
     }
 
-    /// The farm's clock, by which journals are dated.
+    /// Returns the time on the farm's clock, which journals use.
     #[must_use]
     pub fn now(&self) -> Mono {
         self.shared.now()
     }
 
-    /// Looks at or changes one BMC; `None` if there is no such machine. Keep it short: the BMC answers nobody
-    /// meanwhile.
+    /// Calls `f` with one BMC locked; returns `None` if there is no such machine. Keep `f` short:
+    /// the BMC handles no request meanwhile.
     pub fn with<R>(&self, machine: u32, f: impl FnOnce(&mut Bmc, Mono) -> R) -> Option<R> {
         let mut bmc = self.shared.bmc(machine)?;
         let now = self.shared.now();
@@ -227,15 +228,15 @@ impl Farm {
         self.with(machine, |bmc, now| bmc.core.machine.power(now))
     }
 
-    /// Changes the power behind everybody's back; nothing for an unknown machine.
+    /// Changes the power state at once, without a command to the BMC. Ignores an unknown machine.
     pub fn force_power(&self, machine: u32, on: bool) {
         self.with(machine, |bmc, now| bmc.force_power(now, on));
     }
 
-    /// Injects a fault into one BMC; nothing for an unknown machine.
+    /// Injects a fault into one BMC. Ignores an unknown machine.
     ///
     /// # Errors
-    /// The fault's figures mean nothing.
+    /// A parameter of the fault is out of range.
     pub fn inject(&self, machine: u32, fault: Fault) -> Result<(), FaultError> {
         fault.check()?;
         self.with(machine, |bmc, now| bmc.inject(now, fault));
@@ -247,19 +248,19 @@ impl Farm {
         self.with(machine, |bmc, _| bmc.core.faults.clear_all());
     }
 
-    /// The sum of what all BMCs saw.
+    /// Returns the sum of the counters of all BMCs.
     #[must_use]
     pub fn totals(&self) -> Counters {
         self.shared.totals().0
     }
 
-    /// How many power edges all machines had, however caused.
+    /// Returns the number of power edges of all machines, whatever their cause.
     #[must_use]
     pub fn edges(&self) -> u64 {
         self.shared.totals().1
     }
 
-    /// Puts a bottleneck in front of all BMCs, or takes it away.
+    /// Sets or removes the simulated switch that limits the traffic of all BMCs.
     pub fn set_switch(&self, limits: Option<SwitchLimits>) {
         self.shared.set_switch(limits);
     }

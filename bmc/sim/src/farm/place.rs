@@ -1,14 +1,14 @@
-//! Which machine is where: the arithmetic between machine numbers, addresses, ports and paths.
+//! Converts between machine numbers, addresses, ports and paths.
 
 use super::FarmError;
 use super::config::{FarmConfig, Layout};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 
-/// Most machines of one farm: what fits between 127.1.0.1 and the end of 127.0.0.0/8 is 16 million; a million
-/// machines of about 1 KiB is what one process should be asked for.
+/// Maximum number of machines in one farm. 127.0.0.0/8 has addresses for 16 million, but a million
+/// machines of about 1 KiB each are enough for one process.
 pub(super) const MACHINES_MAX: u32 = 1_000_000;
 
-/// Where the machines of one protocol are, once bound.
+/// The bound addresses of the machines of one protocol.
 #[derive(Clone, Debug)]
 pub(super) enum Place {
     Nowhere,
@@ -17,7 +17,8 @@ pub(super) enum Place {
     Paths { at: SocketAddr },
 }
 
-/// How many machines of each kind, and from that who is who.
+/// The number of machines of each kind. Maps machine numbers to ordinals, which are indexes among
+/// the machines of one protocol.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Census {
     ipmi: u32,
@@ -73,7 +74,7 @@ impl Census {
         }
     }
 
-    /// Whether this machine speaks Redfish, and as the how-manieth.
+    /// Returns the machine's index among the Redfish machines, or `None` if it has no Redfish.
     pub(super) const fn redfish_ordinal(self, machine: u32) -> Option<u32> {
         if machine >= self.ipmi && machine < self.total() {
             Some(machine - self.ipmi)
@@ -82,7 +83,7 @@ impl Census {
         }
     }
 
-    /// Whether this machine speaks IPMI, and as the how-manieth.
+    /// Returns the machine's index among the IPMI machines, or `None` if it has no IPMI.
     pub(super) const fn ipmi_ordinal(self, machine: u32) -> Option<u32> {
         if machine < self.ipmi {
             Some(machine)
@@ -95,7 +96,7 @@ impl Census {
 }
 
 impl Place {
-    /// The address of the machine with this ordinal, and its path prefix number if it has one.
+    /// Returns the address of the machine with this ordinal.
     pub(super) fn of(&self, ordinal: u32) -> Option<SocketAddr> {
         match self {
             Self::Nowhere => None,
@@ -111,12 +112,12 @@ impl Place {
     }
 }
 
-/// The ordinal of an address in a row that starts with `first`.
+/// Returns the offset of `address` from `first`.
 pub(super) const fn ordinal_of(first: Ipv4Addr, address: Ipv4Addr) -> Option<u32> {
     address.to_bits().checked_sub(first.to_bits())
 }
 
-/// Refuses a layout in which `count` BMCs have no room.
+/// Rejects a layout that is not on loopback, or that cannot hold `count` BMCs.
 pub(super) fn check(layout: Layout, count: u32, protocol: &'static str) -> Result<(), FarmError> {
     if count == 0 {
         return Ok(());

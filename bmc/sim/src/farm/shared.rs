@@ -1,4 +1,5 @@
-//! The state that sockets, control endpoint and handle of a farm share: the BMCs, where they are, the clock, the switch.
+//! The state that the sockets, the control endpoint and the `Farm` handle share: the BMCs, their
+//! addresses, the clock and the switch.
 
 use super::place::{Census, Place};
 use crate::bmc::Bmc;
@@ -11,20 +12,20 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Where to find a machine's BMC.
+/// The name and the BMC addresses of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineInfo {
     /// Its number.
     pub number: u32,
     /// Its name, such as `sim-00007`.
     pub name: String,
-    /// Whose firmware it imitates.
+    /// The name of the vendor firmware that its BMC imitates.
     pub personality: &'static str,
-    /// Address and port of its IPMI, if it speaks it.
+    /// Its IPMI address and port, if it supports IPMI.
     pub ipmi: Option<SocketAddr>,
-    /// What to use as `redfish_address`, if it speaks Redfish.
+    /// The value for `redfish_address`, if it supports Redfish.
     pub redfish: Option<String>,
-    /// What to use as `redfish_system_id`.
+    /// The value for `redfish_system_id`.
     pub redfish_system_id: Option<String>,
 }
 
@@ -38,7 +39,7 @@ pub(crate) struct Shared {
     pub(super) ca_pem: Option<String>,
     pub(super) started: Instant,
     pub(crate) seed: u64,
-    /// Spares the lock below on the fast path.
+    /// Whether `switch` is set; avoids taking that lock on the fast path.
     pub(super) switched: AtomicBool,
     pub(super) switch: Mutex<Option<Switch>>,
 }
@@ -106,7 +107,8 @@ impl Shared {
         })
     }
 
-    /// The sum of what all BMCs saw, with the edges and commands of their journals.
+    /// Returns the summed counters of all BMCs, and the total numbers of edges and commands in
+    /// their journals.
     pub(crate) fn totals(&self) -> (Counters, u64, u64) {
         let now = self.now();
         let mut sum = Counters::default();
@@ -128,13 +130,14 @@ impl Shared {
         self.switched.store(switch.is_some(), Ordering::Release);
     }
 
-    /// The switch's limits, what it forwarded and what it lost.
+    /// Returns the switch's limits and its numbers of forwarded and dropped packets.
     pub(crate) fn switch(&self) -> Option<(SwitchLimits, u64, u64)> {
         let switch = self.switch.lock().unwrap_or_else(PoisonError::into_inner);
         switch.as_ref().map(|s| (s.limits(), s.passed(), s.lost()))
     }
 
-    /// Passes the question and its answer through the switch; `None` if one of them was lost.
+    /// Passes a request and its response through the switch. Returns the queueing delay, or `None`
+    /// if either packet was dropped.
     pub(super) fn pass_switch(&self) -> Option<Duration> {
         if !self.switched.load(Ordering::Acquire) {
             return Some(Duration::ZERO);

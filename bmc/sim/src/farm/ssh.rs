@@ -1,4 +1,5 @@
-//! The SSH server of a simulated Redfish BMC. It shares the port of Redfish, so that a farm needs no more sockets.
+//! The SSH server of a simulated Redfish BMC. It shares the port of Redfish, so that a farm needs
+//! no more sockets.
 
 use super::place::Place;
 use super::shared::Shared;
@@ -9,7 +10,7 @@ use russh::{Channel, ChannelId, Error, MethodKind};
 use std::sync::Arc;
 use tokio::net::TcpStream;
 
-/// Tells each BMC its port. Those that are told apart by a path have none.
+/// Stores the SSH port in each BMC. BMCs that are distinguished by path have no SSH port.
 pub(super) fn announce(shared: &Shared) {
     for machine in 0..shared.total() {
         if !matches!(shared.redfish, Place::Paths { .. })
@@ -21,7 +22,8 @@ pub(super) fn announce(shared: &Shared) {
     }
 }
 
-/// Whether the client begins with `SSH-`. Neither TLS nor a method of Redfish begins with this letter.
+/// Whether the first byte from the client is the `S` of `SSH-`. Neither TLS nor an HTTP method of
+/// Redfish begins with that byte.
 pub(super) async fn is_spoken(stream: &TcpStream) -> bool {
     let mut first = [0];
     stream.peek(&mut first).await.is_ok() && first == *b"S"

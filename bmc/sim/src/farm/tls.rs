@@ -1,8 +1,10 @@
-//! Certificates of the simulated Redfish services: one authority made at the start, whose certificate is written to a
-//! file for `redfish_verify_ca`, and server certificates below it that name `localhost` and the addresses served.
+//! Certificates of the simulated Redfish services. One CA is created at the start, and its
+//! certificate is written to a file for `redfish_verify_ca`. It signs server certificates for
+//! `localhost` and the addresses served.
 //!
-//! A certificate cannot name thousands of addresses, so with one address per BMC each block of [`BLOCK`] addresses
-//! gets one when first used. All share one key and one ticket key: sessions resume, also across blocks.
+//! A certificate cannot list thousands of addresses, so with one address per BMC, each block of
+//! [`BLOCK`] addresses gets a certificate when first used. All certificates share one key and one
+//! ticket key, so TLS sessions resume even across blocks.
 
 use super::FarmError;
 use super::config::{FarmConfig, Layout};
@@ -21,7 +23,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// Addresses named by one certificate: 64 make it about 0.8 KiB, and 50,000 BMCs need 782 of them.
 const BLOCK: u32 = 64;
 
-/// An authority and the key of the servers below it.
+/// A certificate authority, and the key of the server certificates that it signs.
 struct Authority {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
@@ -36,7 +38,7 @@ pub(super) struct Tls {
     first: Option<Ipv4Addr>,
     blocks: Mutex<BTreeMap<u32, Arc<ServerConfig>>>,
     common: Arc<ServerConfig>,
-    /// Of another authority, for the fault "changed certificate".
+    /// Has a certificate from another CA, for the fault "changed certificate".
     foreign: Arc<ServerConfig>,
 }
 
@@ -76,7 +78,8 @@ impl Tls {
         &self.authority.pem
     }
 
-    /// The configuration of the `ordinal`th Redfish BMC; without one, of all.
+    /// Returns the TLS configuration of the `ordinal`th Redfish BMC, or the common configuration if
+    /// `ordinal` is `None`.
     pub(super) fn server(&self, ordinal: Option<u32>) -> Result<Arc<ServerConfig>, FarmError> {
         let (Some(first), Some(ordinal)) = (self.first, ordinal) else {
             return Ok(Arc::clone(&self.common));
@@ -96,7 +99,7 @@ impl Tls {
         Ok(config)
     }
 
-    /// A configuration whose certificate nobody expects.
+    /// Returns a configuration whose certificate is from a CA that clients do not trust.
     pub(super) fn foreign(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.foreign)
     }

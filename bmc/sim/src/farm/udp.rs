@@ -1,6 +1,6 @@
-//! UDP sockets for IPMI. With one address per BMC a handful of wildcard sockets serves all of them: the kernel tells
-//! for which address each datagram was (`IP_PKTINFO`), and answers leave from that address. With one port per BMC
-//! there is one small socket and task each.
+//! UDP sockets for IPMI. With one address per BMC, a few wildcard sockets serve all BMCs: the
+//! kernel reports the destination address of each datagram (`IP_PKTINFO`), and the response is sent
+//! from that address. With one port per BMC, each BMC has a small socket and a task.
 
 use super::config::Layout;
 use super::place::{Place, ordinal_of};
@@ -20,14 +20,17 @@ use tokio::net::UdpSocket;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Wildcard sockets for one port. The kernel spreads senders over them; each has a receive buffer of its own, and a
-/// default one (208 KiB) holds only about 250 small datagrams, so 16 absorb a burst of 4,000.
+/// Number of wildcard sockets ("lanes") on one port. The kernel distributes senders over them. Each
+/// has its own receive buffer, and a default buffer (208 KiB) holds only about 250 small datagrams,
+/// so 16 absorb a burst of 4,000.
 const LANES: u32 = 16;
-/// Asked of the kernel for each lane; it grants `net.core.rmem_max` at most.
+/// Receive buffer size requested for each lane; the kernel grants `net.core.rmem_max` at most.
 const RECEIVE_BUFFER: usize = 4 << 20;
-/// Room for one received datagram, one byte more than is ever looked at, so that longer ones are seen as too long.
+/// Buffer size for one datagram: one byte more than the maximum, so that longer datagrams are
+/// detected.
 const SLOT: usize = DATAGRAM_MAX + 1;
-/// Answers that may wait for their injected delay. More are lost, as in a real network's queues.
+/// Maximum number of responses that wait for their injected delay. Further responses are dropped,
+/// as in a real network's queues.
 const DELAYED_MAX: usize = 100_000;
 
 /// Bound sockets that do not serve yet.
@@ -44,7 +47,7 @@ pub(super) enum Udp {
     },
 }
 
-/// Binds what the layout asks for.
+/// Binds the sockets for `count` BMCs in this layout.
 pub(super) fn bind(layout: Layout, count: u32) -> Result<Udp, FarmError> {
     const WHAT: &str = "simulated IPMI";
     if count == 0 {
@@ -54,7 +57,8 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Udp, FarmError> {
         Layout::Addresses { first, port } => {
             let at = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), port);
             let failed = |opened| move |source| FarmError::bind(WHAT, at, opened, LANES, source);
-            // Without SO_REUSEPORT first: a port that another process serves must be an error, not a share.
+            // Bind without SO_REUSEPORT first, so that a port in use by another process is an error
+            // instead of being shared.
             let alone = wildcard(port, false).map_err(failed(0))?;
             let port = alone.local_addr().map_err(failed(0))?.port();
             drop(alone);
@@ -84,7 +88,7 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Udp, FarmError> {
                 .collect::<Result<_, FarmError>>()?;
             Ok(Udp::Ports { address, sockets })
         }
-        Layout::Paths { .. } => Ok(Udp::Nothing), // refused before
+        Layout::Paths { .. } => Ok(Udp::Nothing), // rejected earlier by the layout check
     }
 }
 
@@ -102,8 +106,9 @@ fn wildcard(port: u16, shared: bool) -> io::Result<std::net::UdpSocket> {
     Ok(socket.into())
 }
 
-/// Ties a wildcard socket to the loopback device, where the system allows it. Datagrams to other addresses than the
-/// BMCs' are ignored anyway, so a refusal costs nothing but a closed port that looks open.
+/// Binds a wildcard socket to the loopback device, if the system allows it. Datagrams to addresses
+/// other than the BMCs' are ignored anyway, so a failure only makes the port look open on other
+/// interfaces.
 pub(super) fn only_loopback(socket: &Socket) {
     if let Err(error) = socket.bind_device(Some(b"lo")) {
         tracing::debug!(%error, "could not bind a socket to the loopback device");
@@ -182,7 +187,8 @@ impl Udp {
     }
 }
 
-/// Hands a datagram to its BMC. The answer is in `out`; the result is how long it has to wait, or `None` for silence.
+/// Passes a datagram to its BMC, which writes the response to `out`. Returns the delay before
+/// sending it, or `None` if there is no response.
 fn deliver(
     shared: &Shared,
     machine: u32,
@@ -204,7 +210,7 @@ fn deliver(
     }
 }
 
-/// Runs `send` after `delay`, unless too many answers wait already.
+/// Runs `send` after `delay`, unless too many responses are already waiting.
 fn later(delayed: &Arc<AtomicUsize>, delay: Duration, send: impl FnOnce() + Send + 'static) {
     if delayed.fetch_add(1, Ordering::Relaxed) >= DELAYED_MAX {
         delayed.fetch_sub(1, Ordering::Relaxed);
@@ -228,7 +234,7 @@ struct Lane {
     delayed: Arc<AtomicUsize>,
 }
 
-/// Buffers of one lane.
+/// Buffers for receiving datagrams and building responses.
 struct Room {
     slots: Vec<u8>,
     clear: Vec<u8>,
@@ -251,7 +257,7 @@ impl Lane {
         }
     }
 
-    /// Takes one batch and answers it.
+    /// Receives one batch of datagrams and responds to them.
     fn drain(self: &Arc<Self>, room: &mut Room) {
         let mut metas = [RecvMeta::default(); BATCH_SIZE];
         let got = {
@@ -267,7 +273,7 @@ impl Lane {
             Ok(got) => got,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
             Err(error) => {
-                // An ICMP error of an earlier answer; the socket itself is well.
+                // An ICMP error caused by an earlier response; the socket still works.
                 tracing::debug!(%error, "a simulated BMC socket reported an error");
                 return;
             }
@@ -305,7 +311,7 @@ impl Lane {
             segment_size: None,
             src_ip: Some(source.into()),
         };
-        // A full send buffer loses the answer, as a network would.
+        // A full send buffer drops the response, as a network would.
         if let Err(error) = self.state.try_send((&self.socket).into(), &transmit) {
             tracing::debug!(%error, "could not send a response of a simulated BMC");
         }
@@ -341,7 +347,7 @@ impl Port {
         }
     }
 
-    /// Takes one datagram and answers it.
+    /// Receives one datagram and responds to it.
     fn take(self: &Arc<Self>, room: &mut Room) {
         let Room { slots, clear, out } = room;
         let (length, remote) = match self.socket.try_recv_from(slots) {

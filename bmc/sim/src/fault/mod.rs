@@ -1,7 +1,9 @@
-//! The misbehaviours that can be injected into a simulated BMC, as data: set and cleared one by one or for ranges.
+//! The misbehaviours that can be injected into a simulated BMC, as data: set and cleared one by one
+//! or for ranges.
 //!
-//! The JSON shape is the one of the control endpoint: `{"kind": "slow", "min_ms": 50, "max_ms": 400}`. A BMC holds at
-//! most one fault of each kind; setting a kind again replaces it. A healthy BMC carries no allocation for this.
+//! The JSON shape is the one of the control endpoint:
+//! `{"kind": "slow", "min_ms": 50, "max_ms": 400}`. A BMC holds at most one fault of each kind;
+//! setting a kind again replaces it. A healthy BMC carries no allocation for this.
 
 mod set;
 #[cfg(test)]
@@ -11,7 +13,7 @@ use baton_model::machine::PowerReading;
 use serde::{Deserialize, Serialize};
 pub use set::Faults;
 
-/// A power state as a fault can claim it.
+/// A power state that a fault can report instead of the true state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Claim {
@@ -19,11 +21,11 @@ pub enum Claim {
     On,
     /// Off.
     Off,
-    /// On its way to on; IPMI cannot say that and reports off.
+    /// Powering on. IPMI has no such state and reports off.
     PoweringOn,
-    /// On its way to off; IPMI cannot say that and reports on.
+    /// Powering off. IPMI has no such state and reports on.
     PoweringOff,
-    /// Not known: Redfish says null, IPMI answers "BMC initialization in progress".
+    /// Unknown: Redfish reports null, IPMI responds with "BMC initialization in progress".
     Unknown,
 }
 
@@ -39,25 +41,27 @@ impl From<Claim> for PowerReading {
     }
 }
 
-/// How answer delays are spread.
+/// The distribution of response delays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Spread {
-    /// Every delay between the two is as likely.
+    /// All delays between the minimum and the maximum are equally likely.
     #[default]
     Uniform,
-    /// Mostly near the lower end with a long tail, cut at the upper one; the mean lies a fifth of the way.
+    /// Exponential: mostly near the minimum, capped at the maximum. The mean is at a fifth of the
+    /// range.
     LongTail,
 }
 
-/// What a BMC does with a request that it is still working on when it comes again.
+/// How a BMC treats the retransmission of a request that it is still processing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Repeated {
-    /// Carries it out again, after everything that came before.
+    /// Executes the request again, after all earlier requests.
     #[default]
     Queued,
-    /// Refuses it at once with completion code `CFh`, and answers the first one when it is done.
+    /// Refuses the retransmission at once with completion code `CFh`, and responds to the original
+    /// request when it is done.
     Refused,
 }
 
@@ -65,7 +69,7 @@ pub enum Repeated {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Part {
-    /// A fan stands still.
+    /// A fan has stopped.
     Fan,
     /// The processor is too hot.
     Cooling,
@@ -81,109 +85,115 @@ pub enum Part {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Fault {
-    /// Takes everything in and answers nothing.
+    /// Accepts all requests and never responds.
     Silent,
-    /// Answers late.
+    /// Delays its responses.
     Slow {
         /// Shortest delay.
         min_ms: u64,
         /// Longest delay.
         max_ms: u64,
-        /// How the delays are spread.
+        /// The distribution of the delays.
         #[serde(default)]
         spread: Spread,
     },
-    /// Reports this power state whatever the truth is.
+    /// Reports a fixed power state, regardless of the true state.
     WrongState {
-        /// What it claims.
+        /// The reported state.
         reports: Claim,
     },
-    /// Says yes to every power command and does nothing.
+    /// Acknowledges every power command without executing it.
     IgnoresCommands,
-    /// Reports on and off in turns, whatever the truth is.
+    /// Reports on and off alternately, regardless of the true state.
     Flapping {
-        /// Length of one on and one off together.
+        /// Duration of one on phase plus one off phase.
         period_ms: u64,
     },
     /// Has no free session.
     SessionFull,
     /// Is busy: HTTP 503, IPMI completion code `C0h`.
     Busy {
-        /// Seconds for the `Retry-After` header; none sends no such header.
+        /// Seconds for the `Retry-After` header; `None` omits the header.
         #[serde(default)]
         retry_after_s: Option<u32>,
     },
-    /// Refuses as busy to switch the machine on, for so long after it was switched off.
+    /// Refuses power-on as busy for a while after the machine was switched off.
     RestsAfterOff {
-        /// How long.
+        /// How long power-on is refused.
         for_ms: u64,
     },
     /// Needs this long to check a password over IPMI (RAKP 1), and does nothing else meanwhile.
     SlowLogin {
-        /// How long.
+        /// Duration of the password check.
         for_ms: u64,
     },
     /// Needs this long for each IPMI command in a session.
     SlowCommands {
-        /// How long.
+        /// Duration of each command.
         for_ms: u64,
-        /// What becomes of a request that is repeated meanwhile.
+        /// How a retransmission during that time is treated.
         #[serde(default)]
         repeated: Repeated,
     },
-    /// Locks everybody out after bad logins; each try while locked starts the time anew.
+    /// Refuses all logins after repeated failed logins. Each attempt during the lockout restarts
+    /// it.
     Lockout {
-        /// Bad logins in a row until it locks.
+        /// Number of consecutive failed logins that starts the lockout.
         after: u32,
-        /// How long.
+        /// Duration of the lockout.
         for_ms: u64,
     },
-    /// The BMC restarts: unreachable for a while, its sessions are lost, then this fault is gone.
+    /// The BMC restarts: it loses its sessions and is unreachable for a while. The fault then
+    /// clears itself.
     Reboot {
         /// How long it is unreachable.
         for_ms: u64,
     },
-    /// Loses datagrams, each way, with this probability. Redfish requests wait a retransmission instead.
+    /// Drops datagrams in each direction with this probability. Redfish requests are delayed by a
+    /// TCP retransmission instead.
     Loss {
         /// From 0 to 1.
         fraction: f64,
     },
-    /// Answers with bytes that mean nothing, with this probability.
+    /// Responds with random bytes, with this probability.
     Garbage {
         /// From 0 to 1.
         #[serde(default = "always")]
         fraction: f64,
     },
-    /// Breaks the connection in the middle of a Redfish body, with this probability; cuts IPMI answers short.
+    /// Closes the connection in the middle of a Redfish body, or truncates an IPMI response, with
+    /// this probability.
     ResetMidBody {
         /// From 0 to 1.
         #[serde(default = "always")]
         fraction: f64,
     },
-    /// Presents a certificate of another authority on new connections.
+    /// Presents a certificate from another CA on new connections.
     ChangedCertificate,
     /// Speaks only TLS 1.0: refuses every modern handshake.
     OldTls,
-    /// Fails at Redfish questions, with this probability: HTTP 500.
+    /// Fails Redfish `GET` requests with HTTP 500, with this probability.
     InternalError {
         /// From 0 to 1.
         #[serde(default = "always")]
         fraction: f64,
     },
-    /// Needs this long to insert an image after it has said yes, and to eject one; until then it takes no other.
+    /// Inserts and ejects images with a delay after acknowledging the request. During an ejection
+    /// it accepts no other image.
     SlowMedia {
-        /// How long.
+        /// The delay.
         for_ms: u64,
     },
     /// Breaks each Redfish connection at its second request.
     OneRequest,
-    /// Its serial number was never written: bytes that are no text.
+    /// The serial number was never written and consists of non-text bytes.
     NoSerial,
-    /// The disks of the RAID controller have a foreign configuration, shown and cleared as on a Dell.
+    /// The disks of the RAID controller have a foreign configuration, shown and cleared as on a
+    /// Dell.
     ForeignDisks,
-    /// A part of the machine has failed, and the sensors say so.
+    /// A part of the machine has failed, and the sensors report it.
     Broken {
-        /// Which.
+        /// The failed part.
         part: Part,
     },
 }
@@ -192,7 +202,7 @@ const fn always() -> f64 {
     1.0
 }
 
-/// The kind of a fault, without its figures.
+/// The kind of a fault, without its parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(
@@ -225,24 +235,24 @@ pub enum FaultKind {
     Broken,
 }
 
-/// Why a fault cannot be injected.
+/// An invalid parameter of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FaultError {
-    /// A probability that is none.
+    /// A probability is not between 0 and 1.
     #[error("fault `{kind}`: `fraction` must be between 0 and 1")]
     Fraction {
         /// The kind's name.
         kind: &'static str,
     },
-    /// The bounds are the wrong way round.
+    /// The minimum delay is greater than the maximum.
     #[error("fault `slow`: `min_ms` {min_ms} is greater than `max_ms` {max_ms}")]
     Bounds {
-        /// As given.
+        /// The given minimum.
         min_ms: u64,
-        /// As given.
+        /// The given maximum.
         max_ms: u64,
     },
-    /// A figure out of its range.
+    /// A number is out of range.
     #[error("fault `{kind}`: `{field}` must be between 1 and {max}")]
     Range {
         /// The kind's name.
@@ -254,7 +264,7 @@ pub enum FaultError {
     },
 }
 
-/// Longest time a fault may name: a day. Longer is `silent`.
+/// Maximum duration in a fault: a day. For longer, use `silent`.
 const FAULT_MS_MAX: u64 = 86_400_000;
 
 impl Fault {
@@ -288,10 +298,10 @@ impl Fault {
         }
     }
 
-    /// Refuses figures that mean nothing.
+    /// Checks that the parameters are in range.
     ///
     /// # Errors
-    /// Says which field of which kind, and its bounds.
+    /// Names the fault kind, the field and its bounds.
     pub fn check(&self) -> Result<(), FaultError> {
         let fraction = |kind, fraction: f64| {
             if (0.0..=1.0).contains(&fraction) {

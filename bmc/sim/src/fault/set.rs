@@ -1,4 +1,4 @@
-//! The faults that one BMC carries, and what they make of its answers.
+//! The faults injected into one BMC, and their effects on its responses.
 
 use super::{FAULT_MS_MAX, Fault, FaultKind, Part, Repeated, Spread};
 use crate::account::Lockout;
@@ -14,7 +14,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Sets a fault, in the place of one of the same kind.
+    /// Sets a fault, replacing any fault of the same kind.
     pub fn set(&mut self, now: Mono, fault: Fault) {
         self.clear(fault.kind());
         self.set.push((fault, now));
@@ -32,13 +32,14 @@ impl Faults {
         self.set = Vec::new();
     }
 
-    /// Whether there is none.
+    /// Whether no fault is set.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.set.is_empty()
     }
 
-    /// All of them, in the order they were set, with the time of it.
+    /// Returns the faults in the order in which they were set, each with the time at which it was
+    /// set.
     pub fn iter(&self) -> impl Iterator<Item = (Fault, Mono)> + '_ {
         self.set.iter().copied()
     }
@@ -49,7 +50,7 @@ impl Faults {
         self.set.iter().any(|(fault, _)| fault.kind() == kind)
     }
 
-    /// Whether the BMC cannot be reached; a reboot that is over is forgotten here.
+    /// Whether the BMC is unreachable. Also removes a `Reboot` fault that has expired.
     pub fn unreachable(&mut self, now: Mono) -> bool {
         if self.set.is_empty() {
             return false;
@@ -60,7 +61,7 @@ impl Faults {
         self.has(FaultKind::Silent) || self.has(FaultKind::Reboot)
     }
 
-    /// What the BMC claims instead of the truth.
+    /// Returns the false power state that the BMC reports, if a fault causes one.
     #[must_use]
     pub fn claim(&self, now: Mono) -> Option<PowerReading> {
         self.set.iter().find_map(|(fault, since)| {
@@ -80,7 +81,7 @@ impl Faults {
         })
     }
 
-    /// How late the next answer is.
+    /// Returns a random delay for the next response.
     pub fn delay(&self, draw: &mut Draw) -> Duration {
         for (fault, _) in &self.set {
             if let Fault::Slow {
@@ -100,7 +101,7 @@ impl Faults {
         Duration::ZERO
     }
 
-    /// The probability of a loss, of garbage, of a cut.
+    /// Returns the probability of the fault of this kind, or 0 if it is not set.
     #[must_use]
     pub fn fraction(&self, kind: FaultKind) -> f64 {
         self.set
@@ -141,7 +142,7 @@ impl Faults {
         })
     }
 
-    /// How long no machine is switched on after it was switched off.
+    /// How long power-on is refused after a power-off.
     #[must_use]
     pub fn rest_after_off(&self) -> Duration {
         self.find(|fault| match fault {
@@ -161,7 +162,8 @@ impl Faults {
         .unwrap_or_default()
     }
 
-    /// How long an IPMI command takes, and what becomes of one that is repeated meanwhile.
+    /// Returns the duration of an IPMI command, and how a retransmission during that time is
+    /// treated.
     #[must_use]
     pub fn command_time(&self) -> (Duration, Repeated) {
         self.find(|fault| match fault {

@@ -1,4 +1,4 @@
-//! Tests of the faults: what may be injected, and how delays are drawn.
+//! Tests of the faults: their validation, expiry and random delays.
 
 use super::set::Faults;
 use super::*;

@@ -1,4 +1,5 @@
-//! The simulated deploy agent. It speaks as ironic-python-agent does in the version that is wanted, without TLS.
+//! The simulated deploy agent. It behaves like the selected version of ironic-python-agent, without
+//! TLS.
 
 mod api;
 mod version;
@@ -17,9 +18,9 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 
-/// Between two attempts to be let in.
+/// Delay before a lookup or heartbeat is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How often it looks up its node before it gives up.
+/// Maximum number of attempts to look up the node.
 const LOOKUPS_MAX: u32 = 120;
 /// Runs until the machine is switched off.
 pub(super) async fn run(
@@ -56,7 +57,7 @@ pub(super) async fn run(
     }
 }
 
-/// What the machine is made of.
+/// Returns the hardware inventory of the machine.
 fn inventory(guest: &Guest) -> Value {
     let machine = guest.shared.info(guest.number);
     let bmc = machine.and_then(|machine| machine.ipmi).map(|bmc| bmc.ip());
@@ -73,7 +74,8 @@ fn inventory(guest: &Guest) -> Value {
     })
 }
 
-/// Tells what the machine is made of, and learns which node it is. If nobody wants to know, it looks its node up all the same.
+/// Posts the inventory to the inspection callback, and returns the node's UUID from the response.
+/// After a failure the agent still looks up its node.
 async fn inspect(
     guest: &Guest,
     kernel: &Kernel,
@@ -126,7 +128,7 @@ async fn look_up(
     Err(problem)
 }
 
-/// Calls the conductor: now, and whenever a command has ended.
+/// Sends heartbeats: at once, whenever a command has ended, and otherwise every 90 s.
 async fn call(agent: &Agent, url: &str, heartbeat: &Value) {
     loop {
         while !matches!(
@@ -135,7 +137,7 @@ async fn call(agent: &Agent, url: &str, heartbeat: &Value) {
         ) {
             sleep(RETRY_AFTER).await;
         }
-        // The real one calls at random after 90 to 180 s.
+        // The real agent sends a heartbeat after a random 90 to 180 s.
         drop(timeout(Duration::from_secs(90), agent.ended.notified()).await);
     }
 }

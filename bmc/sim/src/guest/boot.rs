@@ -12,10 +12,10 @@ use std::time::Duration;
 
 /// Largest file that a simulated machine loads. Tests and `baton dev` have small ones.
 const FILE_BYTES_MAX: usize = 256 << 20;
-/// How long one request may take.
+/// Timeout of one request.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a server has for the first script before the next one is tried. A paused one accepts
-/// connections and never responds.
+/// Timeout for the initial script in the first round, after which the next server is tried. A
+/// paused server accepts connections and never responds.
 const FIRST_TRY: Duration = Duration::from_secs(2);
 
 /// The parameters of a kernel that was started.
@@ -37,7 +37,7 @@ impl Kernel {
     }
 }
 
-/// Sends a request; the status, and the body. `declares`: whether it says that the body is JSON.
+/// Sends a request, and returns the status and the body. `declares` adds a JSON `Content-Type`.
 pub(super) async fn ask(
     method: Method,
     url: &str,
@@ -84,7 +84,7 @@ async fn get(url: &str) -> Result<Bytes, String> {
     }
 }
 
-/// Boots a CD: the loader's configuration on it names the kernel's parameters.
+/// Boots a CD: reads the kernel parameters from the boot loader's configuration in the image.
 pub(super) async fn from_medium(image: &str) -> Result<Kernel, String> {
     const MARK: &[u8] = b"ipa-api-url=";
     let medium = get(image).await?;
@@ -98,7 +98,8 @@ pub(super) async fn from_medium(image: &str) -> Result<Kernel, String> {
     ))
 }
 
-/// Boots as iPXE does: the first script leads to the machine's own, which names the files.
+/// Boots as iPXE does: the initial script chains to the machine's own script, which names the
+/// kernel and the ramdisk.
 pub(super) async fn from_network(scripts: &[String], macs: &[String]) -> Result<Kernel, String> {
     let mut problem = "no DHCP server names a script".to_owned();
     for limit in [FIRST_TRY, PATIENCE] {

@@ -1,7 +1,9 @@
-//! What runs on the simulated machines: they boot what their BMC tells them, and where that is a ramdisk with the deploy agent, a
-//! simulated agent looks its node up, calls, and carries out steps.
+//! The software on the simulated machines. A machine boots from the device that is set in its BMC.
+//! If that is a ramdisk with the deploy agent, a simulated agent looks up its node, sends
+//! heartbeats and runs steps.
 //!
-//! It fetches what a real machine fetches, so whoever serves the files sees the same requests.
+//! A simulated machine fetches the same files as a real one, so the file server sees the same
+//! requests.
 
 mod agent;
 mod boot;
@@ -21,16 +23,17 @@ use tokio::process::Command;
 use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// How often machines are looked at. Each look costs a lock for each of them.
+/// Interval at which the machines' power states are polled. Each poll locks every BMC once.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Machines that load their files at the same time; each holds a boot medium in memory.
 const LOADING_MAX: usize = 16;
 
-/// Boots machines whenever their power says so.
+/// Starts a guest whenever a machine is switched on or reset, and stops the guest when the machine
+/// is switched off.
 pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationToken) {
     let config = Arc::new(config);
     let loading = Arc::new(Semaphore::new(LOADING_MAX));
-    // The start that each machine is in, and what ends what runs on it.
+    // For each machine: the boot count of its current boot, and the guard that stops its guest.
     let mut running: Vec<(Option<u32>, Option<DropGuard>)> = Vec::new();
     running.resize_with(
         usize::try_from(shared.total()).unwrap_or(0),
@@ -132,7 +135,7 @@ impl Guest {
             Guests::Program(program) => return self.execute(program, source).await,
         };
         let Some(source) = source else {
-            // There is nothing on its disk that anybody could talk to.
+            // A boot from disk starts nothing that accepts connections.
             return Ok(());
         };
         let place = loading.acquire().await;

@@ -1,4 +1,5 @@
-//! What a simulated BMC answers to IPMI commands: the few that work outside of a session, and those inside one.
+//! A simulated BMC's handlers for IPMI commands: the few that work outside of a session, and those
+//! inside a session.
 
 use super::session::Active;
 use super::{SUITES, event_log, sensors};
@@ -17,26 +18,26 @@ use baton_model::machine::{PowerAction, PowerReading};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// The channel that answers: LAN is channel 1.
+/// The number of the LAN channel.
 const CHANNEL: u8 = 0x01;
 /// Set System Boot Options and Get System Boot Options (§28.12, §28.13).
 const SET_BOOT_OPTIONS: u8 = 0x08;
 const GET_BOOT_OPTIONS: u8 = 0x09;
 /// Boot flags, parameter 5 (table 28-14).
 const BOOT_FLAGS: u8 = 5;
-/// The longest answer here: a whole sensor data record, and the id of the next one.
+/// Size of the longest response: a whole sensor data record, and the id of the next record.
 const DATA_MAX: usize = 66;
 
 /// Cold and Warm Reset (IPMI 2.0 §20.2, §20.3).
 const RESETS: [u8; 2] = [0x02, 0x03];
 
-/// An answer in place, so that no command allocates.
+/// A response in a fixed-size buffer, so that no command allocates.
 #[derive(Clone, Copy)]
 pub(super) struct Answer {
     pub(super) code: CompletionCode,
     bytes: [u8; DATA_MAX],
     length: usize,
-    /// The session that ends once this answer is sent.
+    /// The session to close after this response is sent.
     pub(super) closes: Option<u32>,
 }
 
@@ -64,13 +65,14 @@ impl Answer {
     }
 }
 
-/// Who asks inside a session.
+/// The session and the address from which a request came.
 pub(super) struct Asker {
     pub(super) session: u32,
     pub(super) remote: SocketAddr,
 }
 
-/// Answers outside of a session (§22.13 to §22.15; table G-1 marks what works without one).
+/// Handles a command outside of a session (§22.13 to §22.15; table G-1 marks the commands that need
+/// no session).
 pub(super) fn outside(core: &Core, request: &Request<'_>) -> Answer {
     match Command::decode(request.netfn, request.command, request.data) {
         Ok(Command::GetAuthCapabilities { .. }) => {
@@ -94,8 +96,8 @@ pub(super) fn outside(core: &Core, request: &Request<'_>) -> Answer {
     }
 }
 
-/// Get Channel Cipher Suites, list by cipher suite (§22.15.1): records of start C0h, id, and the tagged algorithms
-/// (table 22-18), 16 bytes a page.
+/// Get Channel Cipher Suites, list by cipher suite (§22.15.1): records of start C0h, id, and the
+/// tagged algorithms (table 22-18), 16 bytes a page.
 fn cipher_suites(page: u8) -> Answer {
     const PAGE: usize = 16;
     let mut records = Vec::with_capacity(SUITES.len() * 5);
@@ -114,7 +116,7 @@ fn cipher_suites(page: u8) -> Answer {
     Answer::data_of(&data)
 }
 
-/// Answers inside a session.
+/// Handles a command inside a session.
 pub(super) fn inside(
     core: &mut Core,
     now: Mono,
@@ -143,7 +145,7 @@ pub(super) fn inside(
         return Answer::data_of(&data);
     }
     if request.netfn == NetFn::APP && RESETS.contains(&request.command) {
-        // It is back before anybody could notice, but for its sessions.
+        // The simulated restart takes no time and is only counted.
         return if allowed(active, Privilege::Administrator) {
             core.counters.bmc_restarts += 1;
             Answer::code(CompletionCode::OK)
@@ -209,7 +211,7 @@ pub(super) fn inside(
         Command::GetAuthCapabilities { .. }
         | Command::GetCipherSuites { .. }
         | Command::GetSystemGuid => outside(core, request),
-        // Answered above, with parameters that baton itself never uses.
+        // Boot options are handled above, including parameters that baton itself never uses.
         Command::SetBootOption(_)
         | Command::GetBootFlags
         | Command::GetSessionChallenge { .. }

@@ -9,11 +9,12 @@ use baton_bmc::ipmi::wire::message::{NetFn, Request};
 use baton_bmc::ipmi::wire::packet::PayloadType;
 use baton_bmc::ipmi::wire::raw::RawCommand;
 
-/// Keys that are taken of one packet: few, as of a UART with a small buffer, so that clients have to send the rest again.
+/// Maximum number of characters accepted from one packet. It is small, like a UART's buffer, so
+/// that clients have to resend the rest.
 const KEYS_MAX: usize = 8;
 /// The payload is already active, or already inactive (§24.1, §24.2).
 const ALREADY: CompletionCode = CompletionCode(0x80);
-/// The answer to Activate Payload: packets of 255 bytes both ways, port 623, no VLAN.
+/// The response to Activate Payload: packets of 255 bytes both ways, port 623, no VLAN.
 const ACTIVATED: [u8; 12] = [0, 0, 0, 0, 0xFF, 0, 0xFF, 0, 0x6F, 0x02, 0xFF, 0xFF];
 
 /// Which session has the console.
@@ -26,7 +27,7 @@ impl Serial {
         self.0.take_if(|id| sessions.find_mut(*id).is_none());
     }
 
-    /// The answer, if the request is about the console.
+    /// Handles Activate Payload and Deactivate Payload; returns `None` for other commands.
     pub(super) fn command(
         &mut self,
         session: u32,
@@ -45,7 +46,8 @@ impl Serial {
         })
     }
 
-    /// Answers keys. The echo has the number of their packet, so a repeated packet gets a repeated echo.
+    /// Echoes typed characters. The echo has the number of the incoming packet, so a retransmitted
+    /// packet gets the same echo again.
     pub(super) fn echo(
         &self,
         core: &mut Core,

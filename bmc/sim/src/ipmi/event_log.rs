@@ -6,7 +6,8 @@ use baton_bmc::ipmi::wire::event::{CLEAR, GET_ENTRY, GET_SUMMARY, RESERVE_LOG, S
 use baton_bmc::ipmi::wire::message::{BMC_ADDRESS, NetFn, Request};
 use baton_bmc::ipmi::wire::sensor::{SPECIFIC, THRESHOLD};
 
-/// The data of the answer; `None` if there is no such thing.
+/// Handles a System Event Log command, and returns the response data; `None` for another command or
+/// an unknown entry.
 pub(super) fn answer(core: &mut Core, request: &Request<'_>) -> Option<Vec<u8>> {
     let log = &mut core.log.0;
     let count = u8::try_from(log.len()).ok()?;

@@ -1,9 +1,11 @@
-//! The IPMI face of a simulated BMC, without sockets: a datagram comes in, at most one goes out, the core changes.
+//! The IPMI front end of a simulated BMC, without sockets: it handles a datagram, updates the
+//! `Core`, and produces at most one datagram.
 //!
-//! Speaks RMCP+ with cipher suites 3 and 17 through the production codecs: discovery outside of a session, the
-//! RMCP+ open and RAKP exchange with their refusals, and commands inside a session with integrity, confidentiality,
-//! sequence window and privilege checked. Nothing is answered to a datagram that fails a check, as §13.28 asks;
-//! it is counted as a stray. Sections are those of the IPMI 2.0 specification, revision 1.1.
+//! It implements RMCP+ with cipher suites 3 and 17 through the production codecs: discovery outside
+//! of a session, the RMCP+ open and RAKP exchange with their error responses, and commands inside a
+//! session with checks of integrity, confidentiality, sequence window and privilege. A datagram
+//! that fails a check gets no response, as §13.28 requires, and is counted as a stray. Section
+//! numbers refer to the IPMI 2.0 specification, revision 1.1.
 
 mod commands;
 mod console;
@@ -36,20 +38,21 @@ pub struct IpmiFace {
     boot_flags: [u8; 5],
 }
 
-/// What one datagram needs besides the BMC: who sent it, and buffers that many BMCs share.
+/// The context of one datagram: its time and sender, and buffers that many BMCs share.
 pub struct Exchange<'a> {
-    /// Now.
+    /// The time of arrival.
     pub now: Mono,
     /// Where the datagram came from.
     pub remote: SocketAddr,
-    /// Room for a decrypted payload; its content means nothing between datagrams.
+    /// Scratch buffer for a decrypted payload; its content is not used between datagrams.
     pub clear: &'a mut Vec<u8>,
-    /// The answer is appended here.
+    /// The response is appended here.
     pub out: &'a mut Vec<u8>,
 }
 
 impl IpmiFace {
-    /// Takes one datagram. The answer, if there is one, is in `exchange.out`. Says how long the BMC works for it.
+    /// Handles one datagram, and returns the simulated processing time. The response, if any, is in
+    /// `exchange.out`.
     pub fn receive(
         &mut self,
         core: &mut Core,
@@ -72,7 +75,7 @@ impl IpmiFace {
                     self.outside_v20(core, &packet, exchange);
                 }
                 PayloadType::Ipmi => work = self.inside(core, &packet, exchange),
-                // A receipt gets no answer, and is no stray.
+                // A console acknowledgement gets no response, but must not count as a stray.
                 PayloadType::Console => return self.inside(core, &packet, exchange),
                 PayloadType::OpenResponse
                 | PayloadType::Rakp2
@@ -87,7 +90,8 @@ impl IpmiFace {
         work
     }
 
-    /// Whether the boot flags say PXE now (IPMI 2.0 table 28-14, parameter 5). Flags for one boot are cleared by it.
+    /// Whether the boot flags select PXE (IPMI 2.0 table 28-14, parameter 5). Clears the flags
+    /// unless they are persistent.
     pub(crate) fn boots_over_network(&mut self) -> bool {
         const VALID: u8 = 0x80;
         const PERSISTENT: u8 = 0x40;
@@ -199,7 +203,7 @@ impl IpmiFace {
             return Duration::ZERO;
         };
         *last_seen = now;
-        active.opening = None; // the console holds RAKP 4, so it will not ask for it again
+        active.opening = None; // the client has received RAKP 4, so it will not resend RAKP 3
         let (id, console_id) = (*id, *console_id);
         let (work, repeated) = core.faults.command_time();
         let key = (request.sequence, request.command);
@@ -264,7 +268,7 @@ fn seal(
     );
 }
 
-/// Answers an ASF presence ping with a pong (§13.2.3, §13.2.4): IPMI is supported.
+/// Responds to an ASF presence ping with a pong (§13.2.3, §13.2.4) that announces IPMI support.
 fn pong(message: &[u8], out: &mut Vec<u8>) {
     const ASF_IANA: [u8; 4] = [0x00, 0x00, 0x11, 0xBE];
     if let [0x00, 0x00, 0x11, 0xBE, 0x80, tag, ..] = *message {

@@ -1,9 +1,10 @@
-//! Opening a session as the BMC: Open Session, RAKP 1 to 4 (§13.17 to §13.24), with every refusal that clients
-//! must be able to read.
+//! The BMC's side of opening a session: Open Session and RAKP 1 to 4 (§13.17 to §13.24), with every
+//! error response that clients must be able to parse. "Console" is the specification's term for the
+//! client.
 //!
-//! A repeated Open Session Request and a repeated RAKP 3 get the same answer. Each RAKP 1 draws a new random number, and a RAKP 3
-//! that fits an earlier one ends the session as a failed login, as in OpenBMC (phosphor-net-ipmid, `command/rakp12.cpp` and
-//! `command/rakp34.cpp`).
+//! A retransmitted Open Session Request or RAKP 3 gets the same response again. Each RAKP 1
+//! generates a new random number, and a RAKP 3 that matches an earlier number ends the session as a
+//! failed login, as in OpenBMC (phosphor-net-ipmid, `command/rakp12.cpp` and `command/rakp34.cpp`).
 
 use super::session::{Active, Phase, Proof, Session};
 use super::{Exchange, IpmiFace};
@@ -101,7 +102,7 @@ impl IpmiFace {
             return;
         };
         let Some(session) = self.sessions.find_mut(message.bmc_id) else {
-            // The console's id is not known, so the refusal names none (§13.24).
+            // The console's session id is unknown, so the error response has id 0 (§13.24).
             refuse(
                 exchange.out,
                 PayloadType::Rakp2,
@@ -175,7 +176,8 @@ impl IpmiFace {
             Ok(code) if proof.expected.matches(code) => RmcpStatus::OK,
             Ok(_) => RmcpStatus::INVALID_CHECK_VALUE,
             Err(_gave_up) => {
-                // The console found RAKP 2 wrong, which is how a wrong password looks; no answer is due (§13.22).
+                // The console rejected RAKP 2, which happens with a wrong password. No response is
+                // sent (§13.22).
                 self.sessions.remove(message.bmc_id);
                 core.bad_login(exchange.now);
                 return;
@@ -216,7 +218,8 @@ impl IpmiFace {
     }
 }
 
-/// Checks name, role and lockout, and computes everything that follows from the password.
+/// Checks user name, role and lockout, and derives the authentication codes and session keys from
+/// the password.
 fn prove(
     core: &mut Core,
     exchange: &Exchange<'_>,

@@ -1,4 +1,5 @@
-//! The sensor data records of a simulated BMC, and its readings. The id of a record is the number of its sensor.
+//! The sensor data records of a simulated BMC, and its readings. The id of a record is the number
+//! of its sensor.
 
 use crate::core::Core;
 use crate::fault::Part;
@@ -14,18 +15,19 @@ use baton_model::machine::{Health, Unit};
 const GET_INFO: u8 = 0x20;
 /// The version of the records.
 const VERSION: u8 = 0x51;
-/// Sensors without a value: name, part, sensor type, and the state that says "present" (table 42-3).
+/// Discrete sensors: name, part, sensor type, and the state bit for "present" (table 42-3).
 const SLOTS: [(&str, Part, u8, u8); 3] = [
     ("PSU 1", Part::PowerSupply, 0x08, 0x01),
     ("Disk 1", Part::Disk, 0x0D, 0x01),
     ("DIMM 1", Part::Memory, 0x0C, 0x40),
 ];
-/// The state that says "failed", for all three.
+/// The state bit for "failed", the same for all three sensors.
 const FAILED: u8 = 0x02;
 /// The flags of a reading: events and scanning are on.
 const SCANNED: u8 = 0xC0;
 
-/// The data of the answer; `None` if there is no such thing.
+/// Handles a sensor or SDR command, and returns the response data; `None` for another command or an
+/// unknown sensor.
 pub(super) fn answer(core: &mut Core, now: Mono, request: &Request<'_>) -> Option<Vec<u8>> {
     let count = u8::try_from(GAUGES.len() + SLOTS.len()).ok()?;
     match (request.netfn, request.command, request.data) {

@@ -1,4 +1,5 @@
-//! The session table of a simulated BMC: bounded, with idle expiry, and what each phase of a session holds.
+//! The session table of a simulated BMC: bounded, with idle expiry, and the state of each phase of
+//! a session.
 
 use baton_bmc::ipmi::wire::crypto::{Code, SessionKeys, TrafficKeys};
 use baton_bmc::ipmi::wire::window::SequenceWindow;
@@ -7,17 +8,18 @@ use baton_model::env::Mono;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A session that never got beyond RAKP 3 is forgotten after this long: longer than any client's retransmissions
-/// take (ipmitool gives up after about 4 s), short enough that lost handshakes do not fill the table.
+/// Timeout of a session whose handshake is not complete. It is longer than any client's
+/// retransmissions (ipmitool gives up after about 4 s), and short enough that abandoned handshakes
+/// do not fill the table.
 const HALF_OPEN: Duration = Duration::from_secs(8);
 
-/// What the BMC knows between RAKP 1 and the first packet of the session.
+/// The handshake state between RAKP 1 and the first packet of the session.
 #[derive(Clone)]
 pub(super) struct Proof {
     pub(super) suite: CipherSuite,
     pub(super) user: Arc<str>,
     pub(super) privilege: Privilege,
-    /// What RAKP 3 must hold.
+    /// The authentication code that RAKP 3 must contain.
     pub(super) expected: Code,
     pub(super) keys: SessionKeys,
 }
@@ -27,24 +29,25 @@ pub(super) struct Active {
     pub(super) user: Arc<str>,
     /// The privilege now; Set Session Privilege Level changes it.
     pub(super) privilege: Privilege,
-    /// The highest it may become.
+    /// The upper limit for `privilege`.
     pub(super) privilege_max: Privilege,
     pub(super) keys: TrafficKeys,
     pub(super) window: SequenceWindow,
-    /// Of the last packet to the console.
+    /// The sequence number of the last packet sent to the console.
     pub(super) sequence: u32,
-    /// RAKP 4 is repeated from here until the console shows that it has it.
+    /// Kept to resend RAKP 4, until the first request in the session shows that the console has
+    /// received it.
     pub(super) opening: Option<Box<Proof>>,
-    /// The requests that it works on, by number and command, and until when.
+    /// The requests being processed: sequence number, command and completion time.
     pub(super) at_work: Vec<(u8, u8, Mono)>,
 }
 
-/// How far a session is.
+/// The progress of a session's handshake.
 pub(super) enum Phase {
     /// Open Session was granted.
     Opened {
         suite: CipherSuite,
-        /// The console's first tag, by which a repeated request is known.
+        /// The tag of the Open Session Request, which identifies a retransmission.
         tag: u8,
     },
     /// RAKP 2 was sent.
@@ -55,7 +58,7 @@ pub(super) enum Phase {
 
 /// One session.
 pub(super) struct Session {
-    /// The BMC's id; what the console puts into its packets.
+    /// The BMC's session id, which the console puts into its packets.
     pub(super) id: u32,
     /// The console's id.
     pub(super) console_id: u32,
@@ -63,7 +66,7 @@ pub(super) struct Session {
     pub(super) phase: Phase,
 }
 
-/// The table. Empty, it allocates nothing.
+/// The session table. It allocates nothing while empty.
 #[derive(Default)]
 pub(super) struct Sessions(Vec<Session>);
 
@@ -82,7 +85,7 @@ impl Sessions {
 
     pub(super) fn push(&mut self, session: Session) {
         if self.0.capacity() == 0 {
-            self.0.reserve_exact(1); // most BMCs ever have one; the default growth would reserve four
+            self.0.reserve_exact(1); // most BMCs only ever have one session; the default growth would reserve four
         }
         self.0.push(session);
     }
@@ -97,7 +100,8 @@ impl Sessions {
         self.0 = Vec::new();
     }
 
-    /// Ends idle and half-open sessions that are due; says how many had been open.
+    /// Removes expired sessions, including half-open ones. Returns how many of them were fully
+    /// open.
     pub(super) fn expire(&mut self, now: Mono, idle: Duration) -> u64 {
         let mut expired = 0;
         self.0.retain(|session| {

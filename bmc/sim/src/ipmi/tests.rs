@@ -1,4 +1,4 @@
-//! Tests of the simulated IPMI face, without sockets.
+//! Tests of the simulated IPMI front end, without sockets.
 
 use crate::Account;
 use crate::bmc::{Blueprint, Bmc, Reaction};
@@ -78,7 +78,7 @@ fn open(bmc: &mut Bmc, now: Mono, suite: CipherSuite, console_id: u32) -> Result
     response.result.map(|granted| granted.bmc_id)
 }
 
-/// A console with an open session.
+/// An IPMI client with an open session.
 struct Console {
     bmc_id: u32,
     console_id: u32,
@@ -342,7 +342,8 @@ fn wrong_credentials_are_refused_as_clients_expect() {
     ));
     assert_eq!(bmc.core.counters.logins_refused, 2);
     assert_eq!(bmc.ipmi().sessions(), 0, "nothing stays behind");
-    // A client that does not look at RAKP 2 finds out from RAKP 4; the repeated RAKP 3 finds no session.
+    // A client that does not verify RAKP 2 gets the error in RAKP 4; a repeated RAKP 3 finds no
+    // session.
     let mut raw = bmc;
     let bmc_id = open(&mut raw, AT, suite, 77).unwrap();
     let mut datagram = Vec::new();
@@ -364,7 +365,8 @@ fn wrong_credentials_are_refused_as_clients_expect() {
     assert_eq!(rakp4.result, Err(RmcpStatus::INVALID_CHECK_VALUE));
 }
 
-/// As in OpenBMC: whoever repeats RAKP 1 because its answer is slow has to use the second answer.
+/// As in OpenBMC: a client that resends RAKP 1 because the response is slow must use the second
+/// response.
 #[test]
 fn each_rakp_1_draws_a_new_random_number() {
     let suite = CipherSuite::Three;

@@ -136,7 +136,7 @@ fn any_action() -> impl Strategy<Value = PowerAction> {
 }
 
 proptest! {
-    /// On and off edges alternate from the first state, never two alike in a row, whatever arrives when.
+    /// On and off edges alternate, starting from the initial state, for any commands at any times.
     #[test]
     fn on_and_off_edges_alternate(
         start in any::<bool>(),

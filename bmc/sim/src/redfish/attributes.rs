@@ -1,5 +1,5 @@
-//! The attributes of Dell's manager, as far as they name what the machine boots from. Source: the attribute registry of iDRAC 9,
-//! group `ServerBoot`.
+//! The boot device attributes of Dell's manager. Source: the attribute registry of iDRAC 9, group
+//! `ServerBoot`.
 
 use super::ROOT;
 use super::message::{Answer, Request};
@@ -14,13 +14,14 @@ const VIRTUAL: &str = "VCD-DVD";
 /// The first boot device.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FirstDevice {
-    /// It is the virtual CD drive, and not what the firmware has otherwise.
+    /// Whether the first device is the virtual CD drive, instead of the firmware's normal boot
+    /// order.
     pub is_virtual: bool,
-    /// For every boot, and not for one.
+    /// Whether the setting applies to every boot, instead of only the next one.
     pub stays: bool,
 }
 
-/// The path of the set.
+/// Returns the path of the `DellAttributes` resource.
 pub(super) fn path(core: &Core, prefix: &str) -> String {
     let manager = core.personality.manager;
     format!("{prefix}{ROOT}/Managers/{manager}/Oem/Dell/DellAttributes/{manager}")

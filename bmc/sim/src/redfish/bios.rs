@@ -1,4 +1,5 @@
-//! The BIOS of a simulated machine: settings, changes that wait for the next start, and the reset to the factory's.
+//! The BIOS of a simulated machine: its settings, changes that are pending until the next boot, and
+//! the reset to factory defaults.
 
 use super::ROOT;
 use super::message::{Answer, Request};
@@ -7,23 +8,23 @@ use crate::core::Core;
 use hyper::Method;
 use serde_json::{Map, Value, json};
 
-/// What waits for a start.
+/// A change that takes effect at the next boot.
 #[derive(Clone, Debug)]
 enum Pending {
     Change(Map<String, Value>),
     Reset,
 }
 
-/// The settings of one machine. One that was never changed costs nothing.
+/// The BIOS settings of one machine. Allocates nothing until they are changed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bios {
     changed: Option<Box<Map<String, Value>>>,
-    /// What waits, and how often the machine had started when it was asked for.
+    /// The pending change, and the machine's boot count when it was requested.
     pending: Option<Box<(Pending, u32)>>,
     version: u32,
 }
 
-/// What the factory sets.
+/// Returns the factory defaults.
 fn factory(core: &Core) -> Map<String, Value> {
     let settings = json!({
         "NumaNodesPerSocket": 1, "ProcVirtualization": true, "BootRetry": "Enabled",
@@ -33,7 +34,7 @@ fn factory(core: &Core) -> Map<String, Value> {
 }
 
 impl Bios {
-    /// Carries out what waited for a start that has come.
+    /// Applies the pending change if the machine has booted since it was requested.
     fn settle(&mut self, core: &Core) {
         let starts = core.machine.starts();
         let Some((pending, _)) = self
@@ -64,7 +65,7 @@ impl Bios {
         all
     }
 
-    /// `Systems/{id}/Bios` and what is below it.
+    /// Handles `Systems/{id}/Bios` and its subresources.
     pub(super) fn answer(
         &mut self,
         core: &Core,
@@ -133,7 +134,7 @@ impl Bios {
         }
     }
 
-    /// Takes a change, all of it or nothing.
+    /// Validates a change and stores it as pending; an invalid attribute rejects the whole change.
     fn change(&mut self, core: &Core, body: &[u8], mode: &str) -> Answer {
         let body: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
         let Some(new) = body.get("Attributes").and_then(Value::as_object) else {

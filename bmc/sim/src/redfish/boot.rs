@@ -8,7 +8,8 @@ const ENABLED: &[&str] = &["Disabled", "Once", "Continuous"];
 const LEDS: &[&str] = &["Off", "Lit", "Blinking"];
 const MODES: &[&str] = &["UEFI", "Legacy"];
 
-/// The override, and the light. Words are from fixed lists, so they cost no allocation.
+/// The boot override and the indicator LED. The values are from fixed lists, so they need no
+/// allocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Boot {
     /// `BootSourceOverrideTarget`.
@@ -19,7 +20,7 @@ pub struct Boot {
     pub mode: &'static str,
     /// `HttpBootUri`.
     pub http_uri: Option<Box<str>>,
-    /// `IndicatorLED` of the system, which is changed with it.
+    /// `IndicatorLED` of the system, which the same `PATCH` can change.
     pub led: &'static str,
 }
 

@@ -1,4 +1,5 @@
-//! The log service of a simulated BMC, where its vendor has it. It ignores `$top` and `$skip`.
+//! The log service of a simulated BMC, at the path that its vendor uses. It ignores `$top` and
+//! `$skip`.
 
 use super::ROOT;
 use super::message::{Answer, Request};
@@ -16,7 +17,7 @@ impl Personality {
     }
 }
 
-/// The answer for this path below the service root.
+/// Handles a request for `rest`, a path below the service root.
 pub(super) fn answer(core: &mut Core, request: &Request<'_>, rest: &str) -> Answer {
     let person = core.personality;
     let (parent, owner, id) = match person.vendor {

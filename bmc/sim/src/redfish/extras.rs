@@ -1,4 +1,4 @@
-//! What a simulated BMC has besides its machine: event subscriptions.
+//! The event subscriptions of a simulated BMC.
 
 use super::ROOT;
 use super::message::{Answer, Request};
@@ -6,10 +6,10 @@ use super::resource::only_get;
 use hyper::Method;
 use serde_json::{Map, Value, json};
 
-/// Most subscriptions of one BMC.
+/// Maximum number of subscriptions of one BMC.
 const SUBSCRIPTIONS_MAX: usize = 8;
 
-/// Subscriptions.
+/// The event subscriptions of one BMC.
 #[derive(Clone, Debug, Default)]
 pub struct Extras {
     subscriptions: Vec<(u32, Map<String, Value>)>,
@@ -17,7 +17,7 @@ pub struct Extras {
 }
 
 impl Extras {
-    /// `EventService` and what is below it.
+    /// Handles `EventService` and its subresources.
     pub(super) fn events(
         &mut self,
         request: &Request<'_>,

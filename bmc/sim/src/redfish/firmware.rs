@@ -1,11 +1,12 @@
-//! Firmware files as a simulated BMC reads them, and the network card that has firmware.
+//! Parses firmware files for a simulated BMC, and serves the network card whose firmware can be
+//! updated.
 
 use super::parts::collection;
 use crate::core::Core;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The time after a word such as `takes_ms=` in a file.
+/// Parses the milliseconds after a key such as `takes_ms=` in a file.
 pub(crate) fn duration(file: &[u8], word: &str) -> Option<Duration> {
     let text = String::from_utf8_lossy(file);
     let digits = text
@@ -16,7 +17,8 @@ pub(crate) fn duration(file: &[u8], word: &str) -> Option<Duration> {
     Some(Duration::from_millis(digits.parse::<u32>().ok()?.into()))
 }
 
-/// The name of the file in a complete form with the parameters that OpenBMC wants.
+/// Returns the file name in a multipart form, if the form is complete and has the parameters that
+/// OpenBMC requires.
 pub(super) fn uploaded(form: &str) -> Option<&str> {
     let (boundary, parts) = form.split_once("\r\n")?;
     let parts = parts.strip_suffix("--\r\n")?.strip_suffix(boundary)?;
@@ -38,7 +40,8 @@ pub(super) fn uploaded(form: &str) -> Option<&str> {
         .next()
 }
 
-/// The network card or its collection, if `rest` of the path is that. It has no serial number, so all machines call it `nic:1`.
+/// Returns the network card or its collection, if the path `rest` names one of them. The card has
+/// no serial number, so its name is `nic:1` on all machines.
 pub(super) fn adapter(
     core: &Core,
     rest: &str,

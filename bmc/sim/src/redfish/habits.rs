@@ -1,47 +1,50 @@
-//! What a maker's Redfish service does beside the standard, or against it, as data. A BMC without such habits costs nothing.
+//! Vendors' extensions of and deviations from the Redfish standard, as data. They add no cost to a
+//! BMC without quirks.
 
-/// The ways of one firmware.
+/// The quirks of one firmware.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Habits {
-    /// Where the boot override is changed, if not in the system.
+    /// The resource in which the boot override is changed, if that is not the system resource.
     pub boot_settings: Option<BootSettings>,
     /// `BootSourceOverrideTarget@Redfish.AllowableValues`.
     pub boot_targets: &'static [&'static str],
-    /// What has the machine boot from its virtual drive.
+    /// The setting that makes the machine boot from its virtual drive.
     pub media_boot: MediaBoot,
-    /// A boot device that is set without a mode sets the mode to this.
+    /// Setting a boot device without a mode resets the mode to this value.
     pub mode_default: Option<&'static str>,
-    /// What the BIOS and secure boot say to those who have not paid for them.
+    /// The error that the BIOS and secure boot resources return, if the BMC lacks the licence for
+    /// them.
     pub unlicensed: Option<Complaint>,
     /// The virtual drives.
     pub drives: &'static [Drive],
-    /// What an image needs besides its address.
+    /// The parameters that `InsertMedia` requires besides the image URL.
     pub image_needs: &'static [&'static str],
-    /// Where a system links to its managers.
+    /// The name of the link from a system to its managers.
     pub managers: &'static str,
     /// Every path ends with a slash; others are redirected.
     pub slashes: bool,
-    /// An error has one message in place of a list of them.
+    /// An error has a single message instead of a list.
     pub one_message: bool,
 }
 
-/// The resource that holds the settings of the next start.
+/// The resource that holds the settings for the next boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BootSettings {
-    /// Its place below the system.
+    /// Its path segment below the system.
     pub id: &'static str,
     /// Whether the system shows the override too.
     pub in_system: bool,
-    /// What a change of the system gets.
+    /// The error for an attempt to change the override in the system resource.
     pub refusal: Complaint,
 }
 
-/// What has a machine boot from its virtual drive.
+/// The setting that makes a machine boot from its virtual drive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MediaBoot {
-    /// This `BootSourceOverrideTarget`. With others, it boots from its disk.
+    /// This `BootSourceOverrideTarget`. With other targets, the machine boots from its disk.
     Target(&'static str),
-    /// The manager's attribute `ServerBoot.1.FirstBootDevice`: the override means a drive in the machine.
+    /// The manager's attribute `ServerBoot.1.FirstBootDevice`. The boot override refers to a
+    /// physical drive.
     Attribute,
 }
 
@@ -52,13 +55,13 @@ pub struct Drive {
     pub id: &'static str,
     /// `MediaTypes`; empty if it names none.
     pub types: &'static [&'static str],
-    /// Whether it has the actions.
+    /// Whether the drive has the insert and eject actions.
     pub has_actions: bool,
-    /// What it says to an image, if it takes none.
+    /// The error for `InsertMedia`, if the drive accepts no image.
     pub refusal: Option<Complaint>,
 }
 
-/// The drive that most have.
+/// The virtual drive of most BMCs.
 pub const CD: Drive = Drive {
     id: "1",
     types: &["CD", "DVD"],
@@ -80,7 +83,7 @@ pub const STANDARD: Habits = Habits {
     one_message: false,
 };
 
-/// An error as a vendor words it.
+/// An error response with a vendor's status, id and message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Complaint {
     /// HTTP status.

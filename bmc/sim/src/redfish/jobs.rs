@@ -1,8 +1,9 @@
-//! What a simulated BMC does as a task: firmware updates and changes of RAID volumes.
+//! The Redfish tasks of a simulated BMC: firmware updates and changes of RAID volumes.
 //!
-//! The name of a file tells what it is: `bios-2.0.bin`, `bmc-2.0.bin` or `nic-2.0.bin`; any other fails. So does a task whose machine
-//! loses power while it runs. Dell's tasks for BIOS, cards and volumes begin at the next start. New firmware of these shows after a
-//! start, and a new BMC has forgotten its task.
+//! The file name selects the component: `bios-2.0.bin`, `bmc-2.0.bin` or `nic-2.0.bin`. A task
+//! fails with any other name, or if the machine loses power while it runs. Dell's tasks for BIOS,
+//! cards and volumes begin at the next boot. New BIOS and card firmware is reported only after a
+//! boot. After a BMC update, the task no longer exists.
 
 use super::ROOT;
 use super::firmware;
@@ -17,7 +18,8 @@ use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How long a task runs unless its file says `takes_ms=`: long enough to kill a conductor meanwhile.
+/// Duration of a task unless its file contains `takes_ms=`: long enough to kill a conductor
+/// meanwhile.
 const TAKES: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
@@ -31,7 +33,7 @@ enum Work {
 
 impl Work {
     fn of_file(address: &str) -> Self {
-        // The version goes into JSON that is written by hand.
+        // The version is inserted into JSON without escaping.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
         let name = address
             .rsplit('/')
@@ -45,7 +47,7 @@ impl Work {
         }
     }
 
-    /// What the activity of the machine calls it.
+    /// Returns the job's name in the machine's activity log.
     fn name(&self) -> String {
         match self {
             Self::Bios(version) => format!("bios-{version}"),
@@ -73,13 +75,13 @@ enum State {
 struct Task {
     work: Work,
     state: State,
-    /// How often the machine had started when the task got its state.
+    /// The machine's boot count when the task was last updated.
     starts: u32,
     takes: Duration,
     payload: String,
 }
 
-/// The last task, and what tasks have changed.
+/// The last task, and the firmware versions and volumes that tasks have changed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Jobs {
     task: Option<Box<Task>>,
@@ -88,7 +90,7 @@ pub(crate) struct Jobs {
     pub(super) bmc: Option<String>,
     nic: Option<String>,
     raid: Raid,
-    /// The address that whoever has the sockets is to fetch.
+    /// A URL that the network layer must download for the task.
     pub(crate) download: Option<String>,
 }
 
@@ -103,7 +105,7 @@ impl Task {
         core.activity.write(now, Event::JobRunning { job, for_ms });
     }
 
-    /// It has all that it needs.
+    /// Runs the task, or schedules it for the next boot, once its file is available.
     fn begin(&mut self, core: &mut Core, now: Mono, file: &[u8]) {
         self.takes = firmware::duration(file, "takes_ms=").unwrap_or(TAKES);
         core.machine.settle(now);
@@ -130,7 +132,7 @@ impl Task {
 }
 
 impl Jobs {
-    /// Brings the task to the present.
+    /// Advances the task's state to `now`.
     pub(super) fn settle(&mut self, core: &mut Core, now: Mono) {
         let Some(task) = &mut self.task else {
             return;
@@ -167,7 +169,7 @@ impl Jobs {
         }
     }
 
-    /// The download has ended, with the file or without it.
+    /// Handles the end of the download; `file` is `None` if it failed.
     pub(crate) fn fetched(
         &mut self,
         core: &mut Core,
@@ -232,7 +234,7 @@ impl Jobs {
         }
     }
 
-    /// The answer, if `rest` of the path is one of these resources.
+    /// Handles a request if the path `rest` is a RAID, network adapter, update or task resource.
     pub(super) fn answer(
         &mut self,
         core: &mut Core,

@@ -1,4 +1,4 @@
-//! The virtual drives of a simulated BMC, and what is in them. One medium at a time.
+//! The virtual drives of a simulated BMC. Only one medium is inserted at a time.
 
 use super::ROOT;
 use super::habits::Drive;
@@ -10,23 +10,23 @@ use baton_model::env::Mono;
 use hyper::Method;
 use serde_json::{Value, json};
 
-/// What is in which drive. A BMC whose drives were never used costs one word.
+/// The content of the virtual drives. Needs only one pointer until a drive is used.
 #[derive(Clone, Debug, Default)]
 pub struct Media {
     last: Option<Box<Change>>,
 }
 
-/// The last thing that was done to a drive.
+/// The last insertion or ejection.
 #[derive(Clone, Debug)]
 struct Change {
     drive: &'static str,
-    /// What was put in; `None` if something was taken out.
+    /// The inserted image; `None` for an ejection.
     image: Option<Box<str>>,
-    /// When that is done.
+    /// The time at which the change is complete.
     done: Mono,
 }
 
-/// The message that asks for a parameter of an action (DSP0268, Base registry).
+/// Returns the error for a missing action parameter (DSP0268, Base registry).
 pub(super) fn missing(parameter: &str) -> Answer {
     let text = format!(
         "The action VirtualMedia.InsertMedia requires the parameter {parameter} to be present in the request body."
@@ -47,7 +47,7 @@ impl Media {
         self.image(now).filter(|_| here)
     }
 
-    /// `Managers/{id}/VirtualMedia` and what is below it.
+    /// Handles `Managers/{id}/VirtualMedia` and its subresources.
     pub(super) fn answer(
         &mut self,
         core: &mut Core,
@@ -129,7 +129,7 @@ impl Media {
         }
         let last = self.last.as_ref();
         if last.is_some_and(|change| change.image.is_none() && change.done > now) {
-            // Dell's says so while it ejects (Ironic, story 2008504).
+            // Dell's BMC returns this error while it ejects (Ironic, story 2008504).
             return Answer::complain(
                 500,
                 "Base.1.8.InternalError",

@@ -1,16 +1,18 @@
-//! A Redfish question and answer without any socket, and the JSON bodies that several resources share.
+//! Redfish requests and responses without sockets, and the JSON bodies that several resources
+//! share.
 
 use super::habits::Complaint;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
-/// One HTTP request, as far as Redfish cares.
+/// The parts of an HTTP request that Redfish uses.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
     /// The method.
     pub method: &'a Method,
-    /// What stands before `/redfish` when many BMCs share a listener, such as `/bmc/7`; else empty.
+    /// The path before `/redfish` when many BMCs share a listener, such as `/bmc/7`; otherwise
+    /// empty.
     pub prefix: &'a str,
     /// The path after the prefix, without a query.
     pub path: &'a str,
@@ -24,11 +26,11 @@ pub struct Request<'a> {
     pub if_none_match: Option<&'a str>,
     /// The body.
     pub body: &'a [u8],
-    /// Who asks.
+    /// The client's address.
     pub remote: Option<SocketAddr>,
 }
 
-/// One HTTP answer.
+/// An HTTP response of a simulated Redfish service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
     /// The status.
@@ -65,7 +67,7 @@ impl Answer {
         }
     }
 
-    /// 405 naming what is allowed.
+    /// 405 with the allowed methods.
     pub(super) fn method_not_allowed(allow: &'static str) -> Self {
         Self {
             allow: Some(allow),
@@ -104,7 +106,7 @@ impl Answer {
         }
     }
 
-    /// 400: the body is of another kind.
+    /// 400: the body is not a JSON object.
     pub(super) fn malformed() -> Self {
         let text = "The request body was not a JSON object.";
         Self::complain(400, "Base.1.8.MalformedJSON", text)

@@ -1,8 +1,10 @@
-//! The Redfish face of a simulated BMC, without sockets: a request comes in, an answer goes out, the core changes.
+//! The Redfish front end of a simulated BMC, without sockets: it handles a request, updates the
+//! `Core`, and returns a response.
 //!
-//! Served: service root, session service and sessions, the systems collection with its one member (power state,
-//! reset, boot override, ETags), and a minimal manager and chassis. Everything but the service root and the login
-//! asks for a session token or HTTP basic, as DSP0266 demands. Source of the shapes: DSP0266 1.15 and DSP2046.
+//! It serves the service root, session service and sessions, the systems collection with its one
+//! member (power state, reset, boot override, ETags), and a minimal manager and chassis. Everything
+//! but the service root and the login requires a session token or HTTP basic authentication, as
+//! DSP0266 demands. Source of the schemas: DSP0266 1.15 and DSP2046.
 
 mod attributes;
 mod bios;
@@ -54,7 +56,7 @@ use system::reset;
 /// The service root.
 const ROOT: &str = "/redfish/v1";
 
-/// Where sessions are, below it.
+/// The path of the sessions collection, below the service root.
 const SESSIONS: &str = "/SessionService/Sessions";
 
 /// The Redfish service of one BMC.
@@ -71,19 +73,19 @@ pub struct RedfishFace {
     pub(crate) jobs: jobs::Jobs,
     /// The secure boot keys were deleted.
     has_no_keys: bool,
-    /// Subscriptions.
+    /// Event subscriptions.
     pub extras: Extras,
-    /// What is in the virtual drives.
+    /// The content of the virtual drives.
     pub media: Media,
-    /// What Dell's manager has the machine boot from.
+    /// The first boot device in Dell's manager attributes.
     pub first_device: FirstDevice,
-    /// Whether somebody lit the box.
+    /// Whether the indicator LED of the chassis is lit.
     pub chassis_lit: bool,
-    /// Instead of all that: the resources of a real BMC.
+    /// The recorded resources of a real BMC, which replace the simulated resources.
     pub recorded: Option<Box<Recorded>>,
 }
 
-/// Who is asking.
+/// The authenticated client of a request.
 struct Caller {
     user: Arc<str>,
     session: Option<u32>,
@@ -102,7 +104,7 @@ impl From<Caller> for Origin {
 }
 
 impl RedfishFace {
-    /// Answers one request.
+    /// Handles one request.
     pub fn answer(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
         let person = core.personality;
         let habits = &person.habits;
@@ -218,7 +220,8 @@ impl RedfishFace {
             {
                 let answer = self.first_device.answer(core, request);
                 if self.first_device.is_virtual {
-                    // Both name the one first device of the firmware.
+                    // The attribute and the override set the same first boot device in the
+                    // firmware.
                     (self.boot.target, self.boot.enabled) = ("None", "Disabled");
                 }
                 answer

@@ -1,4 +1,5 @@
-//! What a simulated machine is made of: processors, network interfaces, a disk. The same for all but for numbers.
+//! The hardware of a simulated machine: processors, network interfaces and a disk. Machines differ
+//! only in serial numbers and MAC addresses.
 
 use super::ROOT;
 use super::message::{Answer, Request};
@@ -8,10 +9,11 @@ use crate::fault::Part;
 use crate::sensors::health_of;
 use serde_json::{Value, json};
 
-/// Network interfaces of each machine; the last one is switched off.
+/// Number of network interfaces of each machine; the last one is disabled.
 pub const INTERFACES: u32 = 3;
 
-/// The MAC address of an interface: locally administered, different for every machine and interface.
+/// The MAC address of an interface: locally administered, different for every machine and
+/// interface.
 #[must_use]
 pub fn mac(machine: u32, interface: u32) -> String {
     let [_, a, b, c] = machine.to_be_bytes();
@@ -22,7 +24,7 @@ pub fn mac(machine: u32, interface: u32) -> String {
 /// The collections below a system.
 pub(super) const COLLECTIONS: [&str; 3] = ["Processors", "EthernetInterfaces", "Storage"];
 
-/// Below `Systems/{id}`: a collection, a member, or a drive.
+/// Handles a hardware collection below `Systems/{id}`, one of its members, or a drive.
 pub(super) fn answer(
     core: &Core,
     request: &Request<'_>,
@@ -73,7 +75,7 @@ pub(super) fn answer(
     }
 }
 
-/// Numbered resources of one type.
+/// Returns a collection of numbered resources of one type.
 pub(super) fn collection(base: &str, kind: &str, numbers: impl Iterator<Item = u32>) -> Value {
     let members: Vec<Value> = numbers
         .map(|number| json!({"@odata.id": format!("{base}/{number}")}))

@@ -1,6 +1,6 @@
-//! Whose firmware a simulated BMC imitates, as data: names, allowed values, limits, habits and the words of its errors.
-//! A new vendor is a new row; nothing else branches on the vendor. A row names the vendor file whose BMC it plays (`bmc/vendors`),
-//! and session limits come from that file.
+//! The vendor firmware that a simulated BMC imitates, as data: names, allowed values, limits,
+//! quirks and error messages. A new vendor needs a new `Personality` constant. Each names its
+//! vendor file in `bmc/vendors`, from which the session limits are taken.
 
 mod models;
 
@@ -8,12 +8,12 @@ pub use models::{AMI, CISCO, HUAWEI, IDRAC9_5, IDRAC10, ILO6, SUPERMICRO_UNLICEN
 
 use super::habits::{Complaint, Habits, MediaBoot, STANDARD};
 
-/// One vendor's ways.
+/// The properties and behaviour of one vendor's firmware.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Personality {
     /// The name in configuration and in the control endpoint.
     pub name: &'static str,
-    /// The vendor file of such BMCs.
+    /// The name of the vendor file in `bmc/vendors`.
     pub file: &'static str,
     /// `Vendor` of the service root and `Manufacturer` of the system.
     pub vendor: &'static str,
@@ -35,15 +35,15 @@ pub struct Personality {
     pub resets: &'static [&'static str],
     /// Whether ETags are weak (`W/"..."`).
     pub etag_weak: bool,
-    /// What a reset that changes nothing gets; `None` says yes.
+    /// The error for a reset to the current power state; `None` if such a reset succeeds.
     pub already: Option<Complaint>,
-    /// What a reset gets that needs the machine on.
+    /// The error for a reset that requires the machine to be on.
     pub needs_power: Complaint,
-    /// What a login gets when all sessions are taken.
+    /// The error for a login when all sessions are in use.
     pub session_full: Complaint,
-    /// What everything gets when the BMC is busy.
+    /// The error for any request while the BMC is busy.
     pub busy: Complaint,
-    /// Its ways beside the standard.
+    /// The deviations from the standard.
     pub habits: Habits,
 }
 
@@ -191,8 +191,9 @@ pub const ILO: Personality = Personality {
     habits: STANDARD,
 };
 
-/// Supermicro X11 and later: says yes to what is already so. Virtual media is a USB drive (sushy `resources/system/system.py`), and
-/// a boot device without a mode resets the mode (DMTF/Redfishtool pull request 106).
+/// Supermicro X11 and later: accepts a reset to the current power state. Virtual media is a USB
+/// drive (sushy `resources/system/system.py`), and a boot device without a mode resets the mode
+/// (DMTF/Redfishtool pull request 106).
 pub const SUPERMICRO: Personality = Personality {
     name: "supermicro",
     file: "supermicro",
@@ -219,7 +220,7 @@ pub const SUPERMICRO: Personality = Personality {
     ..GENERIC
 };
 
-/// Lenovo XCC. No words of its own are known, so it speaks the standard's.
+/// Lenovo XCC. No vendor-specific error messages are known, so it uses the standard ones.
 pub const XCC: Personality = Personality {
     name: "xcc",
     file: "xcc",
@@ -231,7 +232,8 @@ pub const XCC: Personality = Personality {
     ..GENERIC
 };
 
-/// OpenBMC's bmcweb: its ids are words, and it says yes to what is already so.
+/// OpenBMC's bmcweb: its resource ids are names instead of numbers, and it accepts a reset to the
+/// current power state.
 pub const OPENBMC: Personality = Personality {
     name: "openbmc",
     file: "openbmc",

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const DRIVES: u32 = 6;
 const DRIVE_BYTES: u64 = 960 << 30;
 
-/// What a task does to the volumes.
+/// A change that a task makes to the volumes.
 #[derive(Clone, Debug)]
 pub(super) enum Change {
     Create(Value),
@@ -21,7 +21,7 @@ pub(super) enum Change {
     ClearForeign,
 }
 
-/// The volumes by their ids. A disk is in one of them at most.
+/// The volumes by their ids. A disk belongs to at most one volume.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Raid(BTreeMap<u32, Value>);
 
@@ -39,12 +39,12 @@ fn drives(base: &str) -> Vec<Value> {
 }
 
 impl Raid {
-    /// Whether the BMC changes its machine only while that starts.
+    /// Whether the BMC applies changes only during the next boot of its machine.
     pub(super) fn needs_restart(core: &Core) -> bool {
         core.personality.file == "idrac"
     }
 
-    /// What follows the controller in a path.
+    /// Returns the rest of `path` after the RAID controller, if the path is below the controller.
     pub(super) fn below<'a>(core: &Core, path: &'a str) -> Option<&'a str> {
         let below = path
             .strip_prefix("/Systems/")?
@@ -69,7 +69,7 @@ impl Raid {
             .get_key_value(&below.strip_prefix("/Volumes/")?.parse().ok()?)
     }
 
-    /// The change that a request asks for, if it is possible.
+    /// Returns the change that a request asks for, if it is valid.
     pub(super) fn change(&self, core: &Core, request: &Request<'_>, below: &str) -> Option<Change> {
         if request.method == Method::DELETE {
             return Some(Change::Delete(*self.volume(below)?.0));
@@ -106,7 +106,7 @@ impl Raid {
         })))
     }
 
-    /// Answers what changes nothing.
+    /// Handles reads, and requests for invalid changes.
     pub(super) fn answer(&self, core: &Core, request: &Request<'_>, below: &str) -> Answer {
         let here = base(core, request) + below;
         let drive = below

@@ -1,5 +1,6 @@
-//! A BMC that answers what a real one did, and changes it as Redfish has it: power, boot override, settings of the next start, BIOS
-//! and virtual drives. What the standard leaves open, such as the words of errors, comes from the personality.
+//! A BMC that replays the recorded resources of a real BMC, and changes them as the Redfish
+//! standard specifies: power, boot override, settings for the next boot, BIOS and virtual drives.
+//! Details that the standard leaves open, such as error messages, come from the personality.
 
 use super::message::{Answer, Request};
 use super::resource::power_state;
@@ -13,22 +14,22 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The list of what a property may be.
+/// The suffix of the annotation that lists a property's allowed values.
 const ALLOWED: &str = "@Redfish.AllowableValues";
 
-/// One machine of a recording. Systems of one recording share their power.
+/// One machine that replays a recording. All systems of the recording share one power state.
 #[derive(Clone, Debug)]
 pub struct Recorded {
     tree: Arc<Tree>,
-    /// Resources that are not as they were.
+    /// The resources that differ from the recording.
     changed: BTreeMap<Box<str>, Value>,
-    /// BIOS settings that wait for a start, by the path of their resource.
+    /// BIOS settings that are pending until the next boot, by the path of their resource.
     pending: BTreeMap<Box<str>, Map<String, Value>>,
-    /// How often the machine had started when somebody looked last.
+    /// The machine's boot count at the last call of `settle`.
     starts: u32,
-    /// What it was told to boot from then.
+    /// The boot override target of the last boot.
     booted: Box<str>,
-    /// How many changes there were.
+    /// The number of changes so far; used as the ETag.
     version: u32,
 }
 
@@ -51,7 +52,7 @@ impl Recorded {
         changed.or_else(|| self.tree.get(path))
     }
 
-    /// Changes a resource that is there.
+    /// Changes a resource if it exists.
     fn edit(&mut self, path: &str, edit: impl FnOnce(&mut Map<String, Value>)) {
         let Some(Value::Object(mut resource)) = self.get(path).cloned() else {
             return;
@@ -65,7 +66,8 @@ impl Recorded {
             .insert(key(path).into(), Value::Object(resource));
     }
 
-    /// Does what waited for a start, if there was one.
+    /// Applies pending BIOS settings and the boot override if the machine has booted since the last
+    /// call.
     fn settle(&mut self, core: &Core) {
         let starts = core.machine.starts();
         if self.starts == starts {
@@ -99,24 +101,24 @@ impl Recorded {
         }
     }
 
-    /// What the machine was told to boot from when it started last, and the image in its drive.
+    /// Returns the boot override target of the last boot, and the image in the virtual drive.
     pub(crate) fn boots_from(&mut self, core: &Core) -> (&str, Option<&str>) {
         self.settle(core);
         let image = self.changed.values().find_map(|one| one["Image"].as_str());
         (&self.booted, image)
     }
 
-    /// Whether sessions are opened here.
+    /// Whether `path` is the sessions collection, at which clients log in.
     pub(super) fn opens_sessions(&self, path: &str) -> bool {
         key(path) == &*self.tree.sessions
     }
 
-    /// The service root, which everybody may read.
+    /// Returns the service root, which needs no authentication.
     pub(super) fn root(&self) -> Answer {
         Answer::ok(self.get(ROOT).map(body).unwrap_or_default())
     }
 
-    /// Answers a request of somebody who may ask.
+    /// Handles an authenticated request.
     pub(super) fn answer(
         &mut self,
         core: &mut Core,
@@ -190,7 +192,8 @@ impl Recorded {
         kind.is_some_and(|kind| kind.starts_with("#Bios."))
     }
 
-    /// What a system can be told, if it says so: with the action, or in its `ActionInfo`.
+    /// Returns a system's allowed reset types, if it lists them in the action or in its
+    /// `ActionInfo`.
     fn reset_types<'a>(&'a self, system: &'a Value) -> Option<Vec<&'a str>> {
         let action = system.pointer("/Actions/#ComputerSystem.Reset")?;
         let own = action.get(format!("ResetType{ALLOWED}"));
@@ -221,7 +224,7 @@ impl Recorded {
         Answer::empty(204)
     }
 
-    /// Takes a change of what the resource has, all of it or nothing.
+    /// Applies a `PATCH` of existing properties; an invalid property rejects the whole request.
     fn patch(&mut self, core: &Core, request: &Request<'_>) -> Answer {
         let path = key(request.path);
         let Ok(Value::Object(wish)) = serde_json::from_slice(request.body) else {
@@ -251,7 +254,7 @@ impl Recorded {
             pending.extend(attributes.clone());
             return Answer::empty(204);
         }
-        // A boot override among the settings shows in the system too.
+        // A boot override in the settings resource also appears in the system.
         let shown_in = owner.as_deref().filter(|_| wish.contains_key("Boot"));
         for place in shown_in.into_iter().chain([path]) {
             self.edit(place, |resource| merge(resource, &wish));
@@ -259,7 +262,7 @@ impl Recorded {
         Answer::empty(204)
     }
 
-    /// The resource whose settings for the next start are at this path.
+    /// Returns the path of the resource whose settings object for the next boot is at `path`.
     fn owner_of(&self, path: &str) -> Option<&str> {
         let has =
             |resource: &Value| link(resource, "/@Redfish.Settings/SettingsObject") == Some(path);
@@ -269,7 +272,7 @@ impl Recorded {
     }
 }
 
-/// Why a resource cannot be changed so, if it cannot.
+/// Returns the error response if `changes` are not valid for the resource.
 fn refusal(resource: &Value, wish: &Map<String, Value>) -> Option<Answer> {
     for (name, value) in wish {
         let Some(known) = resource.get(name) else {
@@ -289,7 +292,7 @@ fn refusal(resource: &Value, wish: &Map<String, Value>) -> Option<Answer> {
     None
 }
 
-/// Changes properties that are there, and those of objects one by one.
+/// Overwrites existing properties, and merges objects field by field.
 fn merge(resource: &mut Map<String, Value>, wish: &Map<String, Value>) {
     for (name, value) in wish {
         match (resource.get_mut(name), value) {

@@ -5,10 +5,10 @@ use super::message::{Answer, Request};
 use super::resource::{collection, only_get};
 use serde_json::json;
 
-/// What the Bios resource calls it.
+/// The registry's name in the Bios resource.
 pub(super) const NAME: &str = "BiosAttributeRegistry.v1_0_0";
 
-/// `Registries` and what is below it.
+/// Handles `Registries` and its subresources.
 pub(super) fn answer(request: &Request<'_>, below: (Option<&str>, Option<&str>)) -> Answer {
     let path = format!("{}{ROOT}/Registries/{NAME}", request.prefix);
     let words = |all: [&str; 2]| all.map(|word| json!({ "ValueName": word }));

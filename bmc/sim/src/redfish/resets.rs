@@ -8,7 +8,7 @@ use hyper::Method;
 use serde_json::Value;
 
 impl RedfishFace {
-    /// Carries out the action whose kind is in this parameter.
+    /// Executes the action whose type is in the request body's field `parameter`.
     pub(super) fn reset_part(
         &mut self,
         core: &mut Core,

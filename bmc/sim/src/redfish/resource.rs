@@ -1,4 +1,5 @@
-//! The small resources of a simulated Redfish service: versions, service root, collections, manager, chassis, sessions.
+//! The small resources of a simulated Redfish service: versions, service root, collections,
+//! manager, chassis, sessions.
 
 use super::habits::MediaBoot;
 use super::message::{Answer, Request};
@@ -83,7 +84,7 @@ pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value
     shown
 }
 
-/// `PowerState`.
+/// Returns the JSON value of `PowerState`.
 pub(super) fn power_state(power: PowerReading) -> Value {
     match power {
         PowerReading::On => json!("On"),

@@ -8,7 +8,7 @@ use baton_model::env::Mono;
 use baton_model::machine::{Health, Unit};
 use serde_json::{Value, json};
 
-/// The resource of this name.
+/// Returns the `Thermal` or `Power` resource, according to `name`.
 pub(super) fn resource(core: &mut Core, now: Mono, prefix: &str, name: &str) -> Value {
     let path = format!("{prefix}{ROOT}/Chassis/{}/{name}", core.personality.chassis);
     let mut body = json!({"@odata.id": path, "@odata.type": format!("#{name}.v1_6_0.{name}"), "Id": name, "Name": name});

@@ -13,14 +13,14 @@ pub(super) struct Session {
     last_seen: Mono,
 }
 
-/// The table. Empty, it allocates nothing.
+/// The session table. It allocates nothing while empty.
 #[derive(Clone, Debug, Default)]
 pub struct Sessions {
     open: Vec<Session>,
 }
 
 impl Sessions {
-    /// Ends idle sessions and says how many.
+    /// Ends idle sessions and returns their number.
     pub(super) fn expire(&mut self, now: Mono, idle: Duration) -> u64 {
         if self.open.is_empty() {
             return 0;
@@ -30,7 +30,7 @@ impl Sessions {
         u64::try_from(before - self.open.len()).unwrap_or(0)
     }
 
-    /// Opens one; the caller has checked that there is room.
+    /// Opens a session and returns its token. The caller must check the session limit.
     pub(super) fn open(&mut self, now: Mono, id: u32, token: [u8; 16], user: Arc<str>) -> String {
         let token = u128::from_be_bytes(token);
         self.open.push(Session {
@@ -42,7 +42,7 @@ impl Sessions {
         format!("{token:032x}")
     }
 
-    /// The session of a token; counts as traffic.
+    /// Returns the session of a token, and restarts its idle timeout.
     pub(super) fn touch(&mut self, now: Mono, token: &str) -> Option<&Session> {
         let token = u128::from_str_radix(token, 16).ok()?;
         let session = self.open.iter_mut().find(|s| s.token == token)?;
@@ -56,7 +56,7 @@ impl Sessions {
         self.open.iter().find(|s| s.id == id)
     }
 
-    /// Ends one; true if it was open.
+    /// Ends a session; returns true if it was open.
     pub(super) fn close(&mut self, id: &str) -> bool {
         let before = self.open.len();
         if let Ok(id) = id.parse::<u32>() {
@@ -65,24 +65,24 @@ impl Sessions {
         self.open.len() != before
     }
 
-    /// Ends all of them.
+    /// Ends all sessions.
     pub fn clear(&mut self) {
         self.open = Vec::new();
     }
 
-    /// How many are open.
+    /// Returns the number of open sessions.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.open.len()
     }
 
-    /// Whether none is.
+    /// Whether no session is open.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.open.is_empty()
     }
 
-    /// The open ones: id and user.
+    /// Returns the id and user of each open session.
     pub fn iter(&self) -> impl Iterator<Item = (u32, &str)> {
         self.open.iter().map(|s| (s.id, &*s.user))
     }

@@ -1,4 +1,5 @@
-//! The system of a simulated Redfish service: power state, boot override, ETags, and the reset action.
+//! The system of a simulated Redfish service: power state, boot override, ETags, and the reset
+//! action.
 
 use super::boot::Boot;
 use super::message::{Answer, Request};
@@ -15,11 +16,11 @@ use serde_json::{Value, json};
 use std::fmt::Write as _;
 use uuid::Uuid;
 
-/// The key of the boot override in a change.
+/// The key of the boot override in a `PATCH` body.
 const BOOT: &[u8] = b"\"Boot\"";
 
 impl RedfishFace {
-    /// The system, or the resource that holds the settings of its next start.
+    /// Handles the system resource, or its settings resource for the next boot.
     pub(super) fn system(
         &mut self,
         core: &mut Core,
@@ -63,7 +64,7 @@ impl RedfishFace {
         }
     }
 
-    /// The box: shown, and its light switched by `PATCH`.
+    /// Handles the chassis resource; `PATCH` switches its indicator LED.
     pub(super) fn chassis(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
         if request.method == Method::PATCH {
             let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
@@ -85,7 +86,7 @@ impl RedfishFace {
         })
     }
 
-    /// The SecureBoot resource (DSP2046): shown, and switched by `PATCH`.
+    /// Handles the SecureBoot resource (DSP2046); `PATCH` switches secure boot.
     pub(super) fn secure_boot(&mut self, core: &Core, request: &Request<'_>) -> Answer {
         let etag = format!("\"{}\"", u8::from(self.secure_boot));
         match *request.method {
@@ -132,7 +133,8 @@ impl RedfishFace {
         }
     }
 
-    /// Changes with whatever `GET` shows: the power claim and the boot override.
+    /// Returns the system's ETag, which changes with the reported power state and the boot
+    /// override.
     fn etag(&self, core: &mut Core, now: Mono) -> String {
         let power = match core.faults.claim(now) {
             Some(claim) => claim,
@@ -207,16 +209,16 @@ impl RedfishFace {
     }
 }
 
-/// `SerialNumber`.
+/// Returns the `SerialNumber` of machine `number`.
 fn serial(number: u32) -> String {
     format!("SIM{number:07}")
 }
 
-/// A little more than the longest system body, so that it is written without growing.
+/// A little more than the longest system body, so that the buffer never has to grow.
 const SYSTEM_BYTES: usize = 2560;
 
-/// Writes the system by hand: it is the one body that is asked for thousands of times a second. Every value written
-/// is ours and needs no JSON escape.
+/// Writes the system's JSON without serde, because this body is requested thousands of times a
+/// second. The values come from the simulator and need no JSON escaping.
 fn write_system(
     out: &mut String,
     core: &Core,
@@ -346,7 +348,7 @@ fn write_list(out: &mut String, list: &[&str]) {
 
 // --- Reset --------------------------------------------------------------------------------------
 
-/// `is_known`: whether the BMC takes this `ResetType`.
+/// Handles `ComputerSystem.Reset`. `is_known` returns whether the BMC supports a `ResetType`.
 pub(super) fn reset(
     core: &mut Core,
     now: Mono,

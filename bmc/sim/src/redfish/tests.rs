@@ -1,4 +1,4 @@
-//! Tests of the simulated Redfish face, without sockets.
+//! Tests of the simulated Redfish front end, without sockets.
 
 use super::message::Request;
 use crate::Account;

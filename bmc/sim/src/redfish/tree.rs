@@ -1,4 +1,5 @@
-//! The resources of a real BMC, read from a folder in the form of DMTF's mockups: `redfish/v1/…/index.json`.
+//! The resources of a real BMC, read from a folder in the form of DMTF's mockups:
+//! `redfish/v1/…/index.json`.
 
 use super::ROOT;
 use serde_json::Value;
@@ -6,31 +7,32 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Most bytes of all resources. The largest of some fifty recorded machines has 6 MB.
+/// Maximum total size of all resources. The largest of some fifty recorded machines has 6 MB.
 const BYTES_MAX: u64 = 256 << 20;
 
-/// Folders within folders. Recorded machines have up to 15.
+/// Maximum nesting of folders. Recorded machines have up to 15 levels.
 const DEPTH_MAX: u8 = 32;
 
-/// A byte that is no UTF-8 is kept as the character this much further, in the last of Unicode's private areas.
+/// A byte that is not valid UTF-8 is stored as the character `RAW + byte`, in Unicode's last
+/// private use area.
 const RAW: u32 = 0x0010_ff00;
 
-/// Why a folder cannot be served.
+/// An error in reading a recording.
 #[derive(Debug, thiserror::Error)]
 pub enum TreeError {
     /// A file or folder could not be read.
     #[error("cannot read {}", path.display())]
     Read {
-        /// Which.
+        /// The file or folder.
         path: PathBuf,
-        /// The system's reason.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// A file has something else than a Redfish resource.
+    /// A file does not contain a JSON object.
     #[error("{} is no JSON object: {reason}", path.display())]
     Json {
-        /// Which.
+        /// The file.
         path: PathBuf,
         /// What is wrong with it.
         reason: String,
@@ -41,30 +43,30 @@ pub enum TreeError {
         folder.display()
     )]
     Incomplete {
-        /// Which.
+        /// The folder of the recording.
         folder: PathBuf,
-        /// What it lacks.
+        /// The missing resource.
         missing: &'static str,
     },
-    /// It has more than a BMC would.
+    /// The recording exceeds the limit on size or nesting.
     #[error("{} has more than {} MiB, or folders within {DEPTH_MAX} folders", folder.display(), BYTES_MAX >> 20)]
     TooLarge {
-        /// Which.
+        /// The folder of the recording.
         folder: PathBuf,
     },
 }
 
-/// The resources by their paths, without a slash at the end.
+/// The recorded resources by their paths, without a trailing slash.
 #[derive(Debug)]
 pub struct Tree {
     resources: BTreeMap<Box<str>, Value>,
     /// The paths of the systems.
     pub(super) systems: Vec<Box<str>>,
-    /// Where sessions are opened.
+    /// The path of the sessions collection.
     pub(super) sessions: Box<str>,
 }
 
-/// A path as it is looked up.
+/// Normalizes a path for lookup: removes the query, the fragment and trailing slashes.
 pub(super) fn key(path: &str) -> &str {
     path.split(['?', '#'])
         .next()
@@ -72,7 +74,7 @@ pub(super) fn key(path: &str) -> &str {
         .trim_end_matches('/')
 }
 
-/// The path that a link leads to.
+/// Returns the target path of the link at the JSON pointer `pointer`.
 pub(super) fn link<'a>(resource: &'a Value, pointer: &str) -> Option<&'a str> {
     let link = resource.pointer(pointer)?.get("@odata.id")?;
     link.as_str().map(key)
@@ -120,7 +122,8 @@ impl Tree {
         Ok(tree)
     }
 
-    /// Adds what is in a folder. False if it is too much.
+    /// Adds the resources in a folder, recursively. Returns false if the limit on size or nesting
+    /// is exceeded.
     fn collect(
         &mut self,
         folder: &Path,
@@ -138,7 +141,7 @@ impl Tree {
         for entry in std::fs::read_dir(folder).map_err(cannot(folder))? {
             let entry = entry.map_err(cannot(folder))?;
             let place = entry.path();
-            // Links are not followed, so the folder ends.
+            // Symbolic links are not followed, so the recursion ends.
             let kind = entry.file_type().map_err(cannot(&place))?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if kind.is_dir() {
@@ -174,7 +177,7 @@ impl Tree {
             .map(|(path, resource)| (&**path, resource))
     }
 
-    /// Whether the machine was on.
+    /// Whether the machine was on when it was recorded.
     #[must_use]
     pub fn is_on(&self) -> bool {
         let mut systems = self.systems.iter().filter_map(|path| self.get(path));
@@ -197,7 +200,7 @@ fn parse(bytes: &[u8]) -> Result<Value, String> {
     }
 }
 
-/// A resource as it goes over the wire: with the bytes that it was recorded with.
+/// Serializes a resource, restoring the invalid UTF-8 bytes of the recording.
 pub(super) fn body(resource: &Value) -> Vec<u8> {
     let text = resource.to_string();
     let mut bytes = Vec::with_capacity(text.len());

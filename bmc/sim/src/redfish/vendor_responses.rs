@@ -1,11 +1,12 @@
-//! An answer in the words of a maker whose service puts things differently.
+//! Applies a vendor's quirks to responses.
 
 use super::habits::Habits;
 use super::message::{Answer, Request};
 use hyper::Method;
 use serde_json::Value;
 
-/// What a request gets whose path lacks the slash that every path has here. Commands are taken all the same.
+/// Returns a redirect if the vendor requires a trailing slash and the path has none. `POST`
+/// requests are never redirected.
 pub(super) fn redirect(habits: &Habits, request: &Request<'_>) -> Option<Answer> {
     let is_there = request.path.ends_with('/') || request.method == Method::POST;
     (habits.slashes && !is_there).then(|| Answer {
@@ -14,7 +15,7 @@ pub(super) fn redirect(habits: &Habits, request: &Request<'_>) -> Option<Answer>
     })
 }
 
-/// Brings an answer into the maker's shape.
+/// Rewrites a response in the vendor's format.
 pub(super) fn dress(habits: &Habits, mut answer: Answer) -> Answer {
     if (habits.slashes || (habits.one_message && answer.status >= 400))
         && let Ok(mut body) = serde_json::from_slice::<Value>(&answer.body)
@@ -33,7 +34,7 @@ pub(super) fn dress(habits: &Habits, mut answer: Answer) -> Answer {
     answer
 }
 
-/// The path of every link ends with a slash.
+/// Appends a slash to the path of every link.
 fn add_slashes(value: &mut Value) {
     match value {
         Value::Object(fields) => {

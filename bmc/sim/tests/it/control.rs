@@ -1,4 +1,4 @@
-//! The control endpoint: what it shows, what it changes, and how it refuses.
+//! Tests of the control endpoint: its reads, changes and error responses.
 
 use baton_bmc_sim::{Farm, FarmConfig, Layout};
 use baton_model::env::Mono;

@@ -1,4 +1,5 @@
-//! The simulator as freeipmi's `ipmipower` sees it: a second opinion on RMCP+ that shares no code with `ipmitool`.
+//! Tests of the simulator with freeipmi's `ipmipower`: a second RMCP+ client, which shares no code
+//! with `ipmitool`.
 
 use crate::tool;
 use baton_bmc_sim::{Farm, FarmConfig, Initial, Layout};

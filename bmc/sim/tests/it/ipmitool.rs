@@ -1,4 +1,4 @@
-//! The simulator as `ipmitool` sees it, with cipher suites 3 and 17.
+//! Tests of the simulator with `ipmitool`, with cipher suites 3 and 17.
 
 use crate::tool::{self, Said};
 use baton_bmc_sim::fault::Fault;
@@ -160,7 +160,8 @@ async fn a_wrong_password_is_refused() {
         assert!(!said.ok, "{said:?}");
         assert!(said.err.contains("RAKP 2 HMAC is invalid"), "{said:?}");
     }
-    // ipmitool 1.8.19 goes away without the RAKP 3 that would tell the BMC why, so no refusal is counted.
+    // ipmitool 1.8.19 exits without sending the RAKP 3 that reports the failure, so the BMC counts
+    // no refused login.
     let totals = farm.totals();
     assert_eq!((totals.logins, totals.power_commands), (0, 0));
     assert_eq!(farm.edges(), 0);
@@ -198,7 +199,7 @@ async fn faults_read_as_ipmitool_words_them() {
     let said = ipmitool(at, "3", "password", &["power", "status"]).await;
     assert!(!said.ok && said.err.contains("Node busy"), "{said:?}");
     farm.heal(0);
-    // Lost datagrams are repeated by the client, and answers repeated by the BMC.
+    // The client retransmits lost datagrams, and the BMC responds again.
     farm.inject(0, Fault::Loss { fraction: 0.1 }).unwrap();
     let said = ipmitool(at, "17", "password", &["power", "status"]).await;
     assert_eq!(said.out, "Chassis Power is on\n", "{said:?}");

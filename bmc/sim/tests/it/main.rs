@@ -1,5 +1,5 @@
-//! The simulator, driven by other people's clients: ipmitool, freeipmi, an HTTP client. A tool that is missing is a failure that
-//! names its Debian package, not a skip.
+//! Tests of the simulator with third-party clients: ipmitool, freeipmi and an HTTP client. A
+//! missing tool fails the test, with the name of its Debian package, instead of skipping it.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! The simulator's Redfish on real sockets: TLS with its own authority, resumption, layouts, and broken connections.
+//! Tests of the simulator's Redfish on real sockets: TLS with its own CA, session resumption,
+//! layouts, and broken connections.
 
 use baton_bmc_sim::{Farm, FarmConfig, Fault, Layout};
 use baton_model::machine::PowerReading;
@@ -30,7 +31,7 @@ async fn farm(layout: Layout) -> Farm {
     Farm::start(config).await.unwrap()
 }
 
-/// Trusts the farm's authority and nothing else.
+/// Returns a TLS configuration that trusts only the farm's CA.
 fn trust(farm: &Farm) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(farm.ca_pem().unwrap().as_bytes()).unwrap();
@@ -49,7 +50,7 @@ struct Got {
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// One request on a connection of its own.
+/// Sends one request on a new connection.
 async fn once(
     tls: &Arc<ClientConfig>,
     at: SocketAddr,

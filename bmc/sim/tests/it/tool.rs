@@ -1,13 +1,13 @@
-//! Running other people's programs.
+//! Runs external programs.
 
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::process::Command;
 
-/// No tool here needs longer for one command, even on a machine that compiles meanwhile.
+/// Timeout for one command; long enough even on a machine that is compiling at the same time.
 const TOOL_MAX: Duration = Duration::from_secs(60);
 
-/// What a program said.
+/// The exit status and output of a program.
 #[derive(Debug)]
 pub(crate) struct Said {
     /// Whether it exited with 0.

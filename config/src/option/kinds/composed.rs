@@ -52,7 +52,7 @@ impl<K: Kind> Kind for Vec<K> {
     fn write(value: &Self::Type) -> Raw {
         Raw::List(value.iter().map(K::write).collect())
     }
-    /// Ironic's notation: items apart by commas.
+    /// Parses Ironic's notation: items separated by commas.
     fn from_text(text: &str) -> Raw {
         Raw::List(
             text.split(',')
@@ -99,7 +99,7 @@ impl<K: Kind> Kind for BTreeMap<String, K> {
                 .collect(),
         )
     }
-    /// Ironic's notation: `key:value` pairs apart by commas.
+    /// Parses Ironic's notation: `key:value` pairs separated by commas.
     fn from_text(text: &str) -> Raw {
         let pairs = text
             .split(',')

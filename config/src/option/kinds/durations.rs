@@ -3,7 +3,8 @@
 use super::{Kind, Misfit, Raw, not_a};
 use std::time::Duration;
 
-/// The longest duration an option takes: ten years, the bound that Ironic gives `heartbeat_timeout`.
+/// The longest duration an option takes: ten years, the bound that Ironic gives
+/// `heartbeat_timeout`.
 const SECONDS_MAX: u64 = 315_576_000;
 
 /// A duration in seconds; decimals are allowed.
@@ -46,7 +47,8 @@ impl Kind for Seconds {
     }
 }
 
-/// Any number as a float. Whole numbers up to 2^53 are exact, and nothing longer passes [`SECONDS_MAX`].
+/// Returns any number as a float. Whole numbers up to 2^53 are exact, and larger ones exceed
+/// [`SECONDS_MAX`] anyway.
 fn number(raw: &Raw) -> Option<f64> {
     match raw {
         Raw::Int(value) => i32::try_from(*value)

@@ -1,11 +1,11 @@
-//! The notations of `[inspector]`.
+//! The option kinds of `[inspector]`.
 
 use super::{Kind, Misfit, Raw, not_a};
 use baton_model::inspection::options::Device;
 use baton_model::inspection::subnet::is_in;
 use baton_model::json::Json;
 
-/// Kinds of PCI devices. Ironic has other keys for aliases than for accelerators.
+/// A list of PCI device descriptions. Ironic uses different keys for aliases and for accelerators.
 #[derive(Debug)]
 pub struct Devices<const ARE_ALIASES: bool>;
 
@@ -49,7 +49,7 @@ impl<const ARE_ALIASES: bool> Kind for Devices<ARE_ALIASES> {
     fn write(value: &Self::Type) -> Raw {
         <Vec<Device> as Kind>::write(value)
     }
-    /// Ironic's notation: objects in JSON, here apart by commas.
+    /// Parses Ironic's notation: JSON objects, here separated by commas.
     fn from_text(text: &str) -> Raw {
         let tables = || {
             let all = Json::parse(&format!("{{\"all\": [{text}]}}"))
@@ -100,7 +100,7 @@ impl Kind for NamedSubnet {
         if let Raw::Text(text) = raw
             && let Some((subnet, name)) = text.rsplit_once(':')
             && is_in("::", subnet).is_ok()
-            // What a port takes.
+            // The length limit of a port's `physical_network`.
             && (1..=64).contains(&name.len())
         {
             return Ok((subnet.to_owned(), name.to_owned()));

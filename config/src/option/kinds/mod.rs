@@ -1,4 +1,5 @@
-//! The kinds of values that options have: plain Rust types are their own kind; durations name their unit.
+//! The kinds of option values. Plain Rust types are their own kind; the kinds of durations name
+//! their unit.
 
 mod composed;
 mod durations;

@@ -1,12 +1,13 @@
-//! Values with a notation of their own.
+//! Option kinds with a special text notation.
 
 use super::{Kind, Misfit, Raw, Seconds, not_a};
 use baton_model::ids::ConductorId;
 use std::ops::Range;
 use std::time::Duration;
 
-/// How long one call of a fake interface takes: fixed, or drawn from the triangle that starts at its mode `shortest`
-/// and falls to `longest`. Source: Ironic `ironic/drivers/modules/fake.py` (`parse_sleep_range`).
+/// How long one call of a fake interface takes: fixed, or random with a triangular distribution
+/// from its mode `shortest` to `longest`. Source: Ironic `ironic/drivers/modules/fake.py`
+/// (`parse_sleep_range`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct FakeDelay {
     /// The shortest delay, and the likeliest.
@@ -55,7 +56,8 @@ impl Kind for FakeDelay {
     }
 }
 
-/// An address to connect to, by name or number: `rack1.example:6387`, `[fd00::1]:6387`.
+/// An address to connect to, with a host name or an IP address: `rack1.example:6387`,
+/// `[fd00::1]:6387`.
 pub enum HostPort {}
 
 impl Kind for HostPort {
@@ -82,7 +84,7 @@ impl Kind for HostPort {
     }
 }
 
-/// TCP ports, written `10000:20000`. As in Ironic, the second number is not one of them.
+/// A range of TCP ports, written `10000:20000`. As in Ironic, the end is exclusive.
 pub enum PortRange {}
 
 impl Kind for PortRange {
@@ -106,12 +108,12 @@ impl Kind for PortRange {
     }
 }
 
-/// A first member of a new cluster, written `ID@HOST:PORT`.
+/// An initial member of a new cluster, written `ID@HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// Its conductor id.
     pub id: ConductorId,
-    /// Where the others reach it, `host:port`.
+    /// The address at which the other members reach it, `host:port`.
     pub address: String,
 }
 

@@ -21,7 +21,7 @@ impl Kind for bool {
     fn write(value: &Self) -> Raw {
         Raw::Bool(*value)
     }
-    /// The words of oslo.config (`oslo_config/types.py`, `Boolean`).
+    /// Accepts the same spellings as oslo.config (`oslo_config/types.py`, `Boolean`).
     fn from_text(text: &str) -> Raw {
         match &*text.trim().to_ascii_lowercase() {
             "true" | "1" | "yes" | "on" => Raw::Bool(true),

@@ -1,6 +1,7 @@
-//! `transport_url` of oslo.messaging. It has several hosts, each with a login, so parsers of URLs do not read it.
+//! `transport_url` of oslo.messaging. It has several hosts, each with a login, so standard URL
+//! parsers cannot read it.
 //!
-//! No message repeats a part of it: in a URL with a mistake, any part may be the password.
+//! Error messages never quote a part of the URL: in a malformed URL, any part may be the password.
 
 use super::{Kind, Misfit, Raw};
 use baton_model::secret::Secret;
@@ -14,14 +15,14 @@ pub(crate) const AMQP_NAME_MAX: usize = 255;
 /// The servers of one RabbitMQ cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TransportUrl {
-    /// At least one.
+    /// The servers; there is at least one.
     pub hosts: Vec<TransportHost>,
     /// The virtual host.
     pub vhost: String,
     text: Secret<String>,
 }
 
-/// One server.
+/// The address and login of one RabbitMQ server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TransportHost {
     /// Name or address; IPv6 in brackets.
@@ -59,7 +60,7 @@ fn parse(text: &str) -> Result<TransportUrl, &'static str> {
         );
     }
     let (hosts, vhost) = rest.split_once('/').unwrap_or((rest, ""));
-    // Otherwise a piece of a password could pass for a host, and be logged.
+    // Otherwise a part of a password could be mistaken for a host, and be logged.
     if rest.contains('@') && !hosts.split(',').all(|host| host.contains('@')) {
         return Err(MALFORMED);
     }

@@ -12,7 +12,7 @@ fn id(text: &str) -> Result<u16, &'static str> {
         .ok_or("has a VLAN that is not a number from 1 to 4094")
 }
 
-/// Some VLANs, written `100,102-104`.
+/// A set of VLANs, written `100,102-104`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Vlans(pub BTreeSet<u16>);
 
@@ -30,7 +30,8 @@ impl FromStr for Vlans {
         }
         let mut all = BTreeSet::new();
         for (first, last) in ranges {
-            // No VLAN is counted again, however many ranges overlap.
+            // Skip the VLANs that were already added, so that overlapping ranges cost no extra
+            // work.
             let first = all.last().map_or(first, |done| first.max(*done));
             all.extend(first..=last);
         }
@@ -49,33 +50,35 @@ impl fmt::Display for Vlans {
     }
 }
 
-/// The VLANs of a switch port, at least one. Without tagged ones it is an access port, with them a trunk.
+/// The VLANs of a switch port, at least one. The port is a trunk if it has tagged VLANs, and
+/// otherwise an access port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PortVlans {
     /// The VLAN of frames without a tag.
     pub native: Option<u16>,
-    /// Those of frames with a tag.
+    /// The VLANs of tagged frames.
     pub tagged: Vlans,
 }
 
 impl PortVlans {
-    /// From Ironic's `mode`, `native_vlan` and `allowed_vlans`. `hybrid` is the same as `trunk`, as in Ironic's driver.
+    /// Converts Ironic's `mode`, `native_vlan` and `allowed_vlans`. `hybrid` is the same as
+    /// `trunk`, as in Ironic's driver.
     ///
     /// # Errors
-    /// What is wrong, fit to follow the name of the value.
+    /// The reason, phrased to follow the name of the value in a message.
     pub fn new(mode: &str, native: Option<&str>, tagged: &str) -> Result<Self, &'static str> {
         let (native, tagged) = (native.map(id).transpose()?, tagged.parse::<Vlans>()?);
         match mode {
             "access" if native.is_none() => Err("needs native_vlan"),
             "access" if !tagged.0.is_empty() => Err("has allowed_vlans, which only a trunk has"),
-            // For a switch, a trunk without a list has all VLANs.
+            // A switch would allow all VLANs on a trunk without a list.
             "trunk" | "hybrid" if tagged.0.is_empty() => Err("needs allowed_vlans"),
             "access" | "trunk" | "hybrid" => Ok(Self { native, tagged }),
             _ => Err("needs the mode access, trunk or hybrid"),
         }
     }
 
-    /// All that the port carries, with or without a tag.
+    /// Returns all VLANs of the port, tagged and untagged.
     #[must_use]
     pub fn all(&self) -> BTreeSet<u16> {
         self.tagged.0.iter().copied().chain(self.native).collect()

@@ -1,5 +1,5 @@
-//! One connection: TLS if asked for, then requests one after the other, each handed to its BMC; or, for a BMC with a
-//! fault, silence and refusal.
+//! Serves one connection: the TLS handshake if configured, then each request in turn with its BMC.
+//! For a BMC with a fault, it can also stay silent or refuse the handshake.
 
 use super::super::Shared;
 use super::response::{BrokenOff, Payload, X_AUTH_TOKEN, nobody, response};
@@ -26,19 +26,22 @@ use tokio_rustls::TlsAcceptor;
 const BODY_MAX: usize = 16 * 1024;
 /// A TLS handshake that takes longer is abandoned.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(30);
-/// How long a silent BMC keeps a connection: longer than any client waits (Ironic's read timeout is 60 s).
+/// How long a silent BMC keeps a connection: longer than any client waits (Ironic's read timeout is
+/// 60 s).
 const SILENCE_MAX: Duration = Duration::from_secs(300);
 /// A segment that the switch loses this often in a row ends its connection.
 const RETRANSMITS_MAX: u32 = 6;
 
-/// Reads whatever comes and says nothing, until the peer gives up.
+/// Reads and discards all input without responding, until the peer closes or `SILENCE_MAX` has
+/// passed.
 pub(super) async fn stay_silent(mut stream: TcpStream) {
     let mut sink = [0; 64];
     let listening = async { while matches!(stream.read(&mut sink).await, Ok(n) if n > 0) {} };
     drop(tokio::time::timeout(SILENCE_MAX, listening).await);
 }
 
-/// Answers a `ClientHello` as a server that knows TLS 1.0 only: a fatal alert `protocol_version` (RFC 8446 §6.2).
+/// Responds to a `ClientHello` like a server that supports only TLS 1.0: with a fatal alert
+/// `protocol_version` (RFC 8446 §6.2).
 pub(super) async fn refuse_handshake(mut stream: TcpStream) {
     const ALERT: [u8; 7] = [0x15, 0x03, 0x01, 0x00, 0x02, 0x02, 0x46];
     let mut hello = [0; 512];
@@ -52,7 +55,7 @@ pub(super) async fn refuse_handshake(mut stream: TcpStream) {
     drop(tokio::time::timeout(HANDSHAKE_MAX, refusing).await);
 }
 
-/// One connection.
+/// The state of one client connection.
 pub(super) struct Caller {
     pub(super) shared: Arc<Shared>,
     pub(super) machine: Option<u32>,
@@ -73,7 +76,7 @@ impl Caller {
             Err(_elapsed) => return,
         };
         let resumed = stream.get_ref().1.handshake_kind() == Some(rustls::HandshakeKind::Resumed);
-        // Told apart by path, the machine is not known yet; the first one keeps the count.
+        // With routing by path, the machine is not known yet, so machine 0 counts the handshake.
         if let Some(mut bmc) = self.shared.bmc(self.machine.unwrap_or(0)) {
             if resumed {
                 bmc.core.counters.handshakes_resumed += 1;
@@ -88,7 +91,7 @@ impl Caller {
         let caller = &self;
         let service = service_fn(move |request| caller.answer(request));
         let served = hyper::server::conn::http1::Builder::new()
-            .max_buf_size(8192) // hyper's minimum: thousands of connections wait with theirs
+            .max_buf_size(8192) // hyper's minimum, because thousands of idle connections each hold a buffer
             .serve_connection(TokioIo::new(stream), service)
             .await;
         if let Err(error) = served {
@@ -173,7 +176,8 @@ impl Caller {
         }
     }
 
-    /// TCP repeats what the switch loses, ever later, so the loss is a delay.
+    /// Returns the queueing delay in the switch. TCP retransmits lost segments with exponential
+    /// backoff, so a loss only causes a wait.
     async fn pass_switch(&self) -> Result<Duration, BrokenOff> {
         for attempt in 0..RETRANSMITS_MAX {
             if let Some(queued) = self.shared.pass_switch() {

@@ -1,4 +1,5 @@
-//! TCP listeners for Redfish: HTTP/1.1 with or without TLS, for one BMC or, told apart by address or path, for all.
+//! TCP listeners for Redfish: HTTP/1.1 with or without TLS. A listener serves one BMC, or all BMCs,
+//! distinguished by address or path.
 
 mod connection;
 mod response;
@@ -21,9 +22,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Connections that may wait to be accepted; the kernel caps it at `net.core.somaxconn` (4096 by default).
+/// Connections that may wait to be accepted; the kernel caps it at `net.core.somaxconn` (4096 by
+/// default).
 const BACKLOG: i32 = 4096;
-/// After a failed accept (out of file descriptors) the listener rests, so as not to spin.
+/// Delay after a failed accept (out of file descriptors), so that the listener does not spin.
 const ACCEPT_REST: Duration = Duration::from_millis(50);
 
 /// How the machine of a connection is found.
@@ -40,7 +42,7 @@ pub(super) struct Tcp {
     listeners: Vec<std::net::TcpListener>,
 }
 
-/// Binds what the layout asks for.
+/// Binds the listeners for `count` BMCs in this layout.
 pub(super) fn bind(layout: Layout, count: u32) -> Result<Tcp, FarmError> {
     const WHAT: &str = "simulated Redfish";
     if count == 0 {
@@ -150,7 +152,7 @@ impl Tcp {
     }
 }
 
-/// One listener's way in.
+/// Accepts the connections of one listener.
 struct Door {
     shared: Arc<Shared>,
     tls: Option<Arc<Tls>>,
@@ -183,7 +185,7 @@ impl Door {
                 let machine = ordinal_of(first, address)
                     .and_then(|ordinal| self.shared.census.redfish_machine(ordinal));
                 if machine.is_none() {
-                    return; // nobody lives there
+                    return; // no BMC has this address
                 }
                 machine
             }
@@ -228,7 +230,7 @@ impl Door {
         }
     }
 
-    /// How to treat a new connection, faults considered.
+    /// Decides how to treat a new connection, considering injected faults.
     fn manner(&self, machine: Option<u32>) -> Manner {
         let mut foreign = false;
         if let Some(machine) = machine

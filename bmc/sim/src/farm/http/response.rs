@@ -1,4 +1,5 @@
-//! A Redfish answer as an HTTP response, whose body may break off in its middle.
+//! Converts a simulated Redfish response to an HTTP response, whose body can be cut off in the
+//! middle.
 
 use crate::redfish::message::Answer;
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use std::task::{Context, Poll};
 pub(super) static X_AUTH_TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
 static ODATA_VERSION: HeaderName = HeaderName::from_static("odata-version");
 
-/// Why a connection is broken off on purpose.
+/// The error that makes hyper close a connection on purpose.
 #[derive(Debug, thiserror::Error)]
 #[error("the simulated BMC breaks the connection")]
 pub(super) struct BrokenOff;
@@ -61,11 +62,11 @@ pub(super) fn response(answer: Answer, cut: bool) -> Response<Payload> {
     response
 }
 
-/// A body that may break off in its middle.
+/// A response body that can be cut off in the middle.
 pub(super) struct Payload {
-    /// What is still to be sent.
+    /// The bytes that are still to be sent.
     rest: Bytes,
-    /// Announced but never sent.
+    /// Number of bytes that `Content-Length` announces but that are never sent.
     withheld: u64,
     state: State,
 }
@@ -73,7 +74,7 @@ pub(super) struct Payload {
 #[derive(PartialEq, Eq)]
 enum State {
     Send,
-    /// One turn of rest, so that what was sent reaches the wire before the connection breaks.
+    /// Yield once, so that the sent bytes are flushed before the connection is closed.
     Flush,
     Break,
     Done,

@@ -1,4 +1,5 @@
-//! Firmware on its way to a simulated BMC. All of it is read, and only both ends are kept.
+//! Firmware transfers to a simulated BMC. The whole body is read, but only its beginning and end
+//! are kept.
 
 use super::super::Shared;
 use crate::redfish::firmware::duration;
@@ -11,12 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// What is kept of each end: enough for the heads of a form and the first line of its file.
+/// Bytes kept of each end: enough for the part headers of a multipart form and the first line of
+/// its file.
 const END_BYTES: usize = 1024;
-/// A sender that is silent for so long is gone. It is the read timeout of common HTTP servers.
+/// Read timeout; the value is that of common HTTP servers.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// The beginning and the end of a body; `None` if it breaks off.
+/// Reads a body and returns its beginning and end; `None` if the transfer fails.
 pub(super) async fn receive(mut body: Incoming) -> Option<Bytes> {
     let (mut kept, mut has_paused) = (Vec::new(), false);
     while let Some(frame) = timeout(SILENCE_MAX, body.frame()).await.ok()? {

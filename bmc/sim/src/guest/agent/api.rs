@@ -20,15 +20,16 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-/// Largest command.
+/// Maximum size of a command's request body.
 const BODY_BYTES_MAX: usize = 16 << 20;
-/// How often it tries to get an image, as the real one does, which pauses for 10 s in between.
+/// Number of attempts to download an image, as in the real agent, which pauses for 10 s between
+/// them.
 const DOWNLOADS_MAX: u32 = 10;
 const DOWNLOAD_PAUSE: Duration = Duration::from_millis(200);
-/// How long the API still answers after `system.lockdown` (`serve_ipa_api` in `agent.py`).
+/// How long the API still responds after `system.lockdown` (`serve_ipa_api` in `agent.py`).
 const LOCKDOWN_DELAY: Duration = Duration::from_millis(100);
 
-/// An error as it is shown.
+/// The error of a command, as the API returns it.
 struct Failure {
     kind: &'static str,
     code: u16,
@@ -43,7 +44,7 @@ enum State {
     Mismatch(Failure),
 }
 
-/// A command that it was given.
+/// A command that the agent has received.
 struct Command {
     id: Uuid,
     name: String,
@@ -56,7 +57,7 @@ pub(super) struct Agent {
     /// How long a step takes.
     pub(super) step: Duration,
     commands: Mutex<Vec<Command>>,
-    /// What the newest command has to do, if it goes on after its answer.
+    /// The newest command, if it is asynchronous and has not started to run yet.
     work: Mutex<Option<Value>>,
     begun: Notify,
     pub(super) ended: Notify,
@@ -102,7 +103,7 @@ impl Agent {
             connections.spawn(async move {
                 let answer = service_fn(|request| agent.answer(request, &guest));
                 let served = http1::Builder::new().serve_connection(TokioIo::new(stream), answer);
-                // The conductor closes its connections without a word.
+                // Errors are expected: the conductor closes its connections without notice.
                 drop(served.await);
             });
             while connections.try_join_next().is_some() {}
@@ -143,7 +144,7 @@ impl Agent {
         Ok(response)
     }
 
-    /// Starts a command; the answer.
+    /// Starts a command, and returns the status and body of the response.
     fn begin(&self, command: &Value, guest: &Guest) -> (u16, Value) {
         let mut commands = self.commands();
         if let Some(last) = commands.last()
@@ -161,7 +162,7 @@ impl Agent {
         let is_service = flow == "service" && self.version == AgentVersion::V9;
         let lacks_system = extension == "system" && !self.version.locks_down();
         let state = match name {
-            // It has no such extension yet.
+            // This version does not have the extension.
             _ if is_service || lacks_system => {
                 let text = format!("Not found: Extension with id {extension} not found.");
                 return (404, fault(&text));
@@ -208,7 +209,7 @@ impl Agent {
         (200, shown)
     }
 
-    /// Carries out what goes on after its answer, one after another.
+    /// Runs the asynchronous commands, one after another.
     pub(super) async fn carry_out(&self, guest: &Guest) {
         loop {
             self.begun.notified().await;
@@ -266,7 +267,7 @@ impl Agent {
         }))
     }
 
-    /// Gets an image, and throws it away.
+    /// Downloads an image and discards it.
     async fn write(&self, url: &str) -> Result<(), Failure> {
         let mut tries = 1;
         loop {
@@ -284,7 +285,8 @@ impl Agent {
                         "Download of image failed: Received status code {status} from {url}, expected 200."
                     ),
                 },
-                // The error of its HTTP library passes through all that handles errors of downloads.
+                // In the real agent, the handlers for download errors do not catch this error of
+                // the HTTP library.
                 Err(error) => Failure {
                     kind: "CommandExecutionError",
                     code: 500,

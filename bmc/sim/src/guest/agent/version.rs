@@ -1,8 +1,9 @@
-//! What differs between versions of ironic-python-agent, as far as a conductor notices. The source is their own code.
+//! The differences between versions of ironic-python-agent that a conductor can observe, taken from
+//! the source code of those versions.
 
 use serde_json::{Value, json};
 
-/// A version that the simulated agent can be.
+/// A version that the simulated agent can imitate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default, clap::ValueEnum)]
 pub enum AgentVersion {
     /// 9.0.0
@@ -19,11 +20,11 @@ pub enum AgentVersion {
 
 use AgentVersion::{V9, V11, V13};
 
-/// See its first lines.
+/// The table of the agent's steps; the file's first lines describe the format.
 const STEPS: &str = include_str!("steps.txt");
 
 impl AgentVersion {
-    /// What it calls itself.
+    /// Returns the version string that the agent reports.
     pub(super) const fn as_str(self) -> &'static str {
         match self {
             V9 => "9.0.0",
@@ -32,12 +33,13 @@ impl AgentVersion {
         }
     }
 
-    /// Whether it says that its inventory is JSON (since 9.9.0, `inspector.py`).
+    /// Whether the agent posts its inventory with a JSON `Content-Type` (since 9.9.0,
+    /// `inspector.py`).
     pub(super) fn declares_inventory(self) -> bool {
         self >= V11
     }
 
-    /// Whether its list of commands is only for who has the token (since 11.0.0, `api/app.py`).
+    /// Whether listing the commands requires the token (since 11.0.0, `api/app.py`).
     pub(super) fn guards_list(self) -> bool {
         self >= V11
     }
@@ -47,7 +49,8 @@ impl AgentVersion {
         self >= V11
     }
 
-    /// The error for an image that another server than expected does not have (since 11.6.0, `standby.py`).
+    /// Returns the error type for an image download that fails with a status below 500 (fatal since
+    /// 11.6.0, `standby.py`).
     pub(super) fn missing_image(self) -> &'static str {
         if self >= V13 {
             "ImageDownloadFatalError"
@@ -79,7 +82,7 @@ impl AgentVersion {
             let mut shown = json!({
                 "interface": interface, "step": step, "priority": priority, "reboot_requested": false,
             });
-            // Only clean steps say whether they may be interrupted, in cleaning and in service.
+            // Only clean steps have `abortable`, both in cleaning and in servicing.
             if clean != "-" && flow != "deploy" {
                 shown["abortable"] = true.into();
             }

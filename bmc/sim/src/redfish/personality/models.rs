@@ -1,10 +1,10 @@
-//! Firmware of single models that goes its own way. Each habit has its public source.
+//! Personalities of specific models with their own quirks. Each quirk cites a public source.
 
 use super::{Complaint, GENERIC, IDRAC, ILO, Personality, SUPERMICRO};
 use crate::redfish::habits::{BootSettings, Drive, Habits, MediaBoot, STANDARD};
 
-/// Dell iDRAC 9 with firmware before 6.00: `Cd` is the drive in the machine (Ironic `redfish/boot.py`, `_validate_vendor`;
-/// dell/iDRAC-Redfish-Scripting issue 90).
+/// Dell iDRAC 9 with firmware before 6.00: `Cd` means the physical drive (Ironic `redfish/boot.py`,
+/// `_validate_vendor`; dell/iDRAC-Redfish-Scripting issue 90).
 pub const IDRAC9_5: Personality = Personality {
     name: "dell-idrac9-5",
     firmware: "5.10.30.00",
@@ -15,8 +15,8 @@ pub const IDRAC9_5: Personality = Personality {
     ..IDRAC
 };
 
-/// Dell iDRAC 10: besides, the boot override is in the settings only (ansible-collections/community.general issue 11297;
-/// dell/iDRAC-Redfish-Scripting issue 324).
+/// Dell iDRAC 10: like `IDRAC9_5`, and the boot override is only in the `Settings` resource
+/// (ansible-collections/community.general issue 11297; dell/iDRAC-Redfish-Scripting issue 324).
 pub const IDRAC10: Personality = Personality {
     name: "dell-idrac10",
     model: "PowerEdge R770",
@@ -36,7 +36,8 @@ pub const IDRAC10: Personality = Personality {
     ..IDRAC
 };
 
-/// HPE iLO 6: every path ends with a slash, and others are redirected (HPE, "Adapting from iLO 4", Trailing slashes).
+/// HPE iLO 6: every path ends with a slash, and others are redirected (HPE, "Adapting from iLO 4",
+/// Trailing slashes).
 pub const ILO6: Personality = Personality {
     name: "hpe-ilo6",
     model: "ProLiant DL380 Gen11",
@@ -62,8 +63,9 @@ pub const SUPERMICRO_UNLICENSED: Personality = Personality {
     ..SUPERMICRO
 };
 
-/// AMI MegaRAC, as in NVIDIA's DGX and at ASRock Rack: the boot override is changed in `SD` (DMTF/Redfish-Tacklebox issue 144), and
-/// images need more than an address (sushy `json_samples/transfer_*_required_error*.json`, bug 2071945).
+/// AMI MegaRAC, as in NVIDIA's DGX and at ASRock Rack: the boot override is changed in `SD`
+/// (DMTF/Redfish-Tacklebox issue 144), and images need more than an address (sushy
+/// `json_samples/transfer_*_required_error*.json`, bug 2071945).
 pub const AMI: Personality = Personality {
     name: "ami",
     file: "ami",
@@ -95,8 +97,8 @@ pub const AMI: Personality = Personality {
     ..GENERIC
 };
 
-/// Cisco UCS X and C845A: some drives are for the console, with or without the action, and the others take DVDs (Ironic release notes
-/// handle-dvd-only-vmedia and cisco-c845a-vmedia-fix).
+/// Cisco UCS X and C845A: some drives are for the console, with or without the action, and the
+/// others take DVDs (Ironic release notes handle-dvd-only-vmedia and cisco-c845a-vmedia-fix).
 pub const CISCO: Personality = Personality {
     name: "cisco",
     vendor: "Cisco Systems Inc",
@@ -134,7 +136,8 @@ pub const CISCO: Personality = Personality {
     ..GENERIC
 };
 
-/// Huawei 1288H: a system names its managers in another place (sushy release note retry-on-missing-managedby).
+/// Huawei 1288H: a system links to its managers with `Managers` instead of `ManagedBy` (sushy
+/// release note retry-on-missing-managedby).
 pub const HUAWEI: Personality = Personality {
     name: "huawei",
     vendor: "Huawei",
