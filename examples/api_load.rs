@@ -1,8 +1,10 @@
-//! `scripts/bench api`: one kind of request after another at the public API, from several connections at once.
+//! `scripts/bench api`: one kind of request after another at the public API, from several
+//! connections at once.
 //!
-//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES [FIRST]`, where KIND is `show`, `list`, `detail`, `patch`,
-//! `create` or `walk`. Nodes are named `sim-00000` and up, as `baton dev` enrolls them; FIRST numbers what `create` makes.
-//! Prints one line of JSON: seconds, requests, and p50, p99 and maximum latency in milliseconds.
+//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES
+//! [FIRST]`, where KIND is `show`, `list`, `detail`, `patch`, `create` or `walk`. Nodes are named `sim-00000` and up, as `baton
+//! dev` enrolls them; FIRST numbers what `create` makes. Prints one line of JSON: seconds,
+//! requests, and p50, p99 and maximum latency in milliseconds.
 
 use anyhow::{Context as _, bail};
 use http_body_util::{BodyExt as _, Full};
@@ -78,7 +80,7 @@ impl Connection {
 }
 
 impl Load {
-    /// Spreads neighbouring numbers over the fleet.
+    /// A prime multiplier that spreads consecutive request numbers over the fleet.
     const STRIDE: usize = 7919;
 
     async fn one(&self, connection: &mut Connection, number: usize) -> anyhow::Result<()> {

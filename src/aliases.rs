@@ -1,14 +1,14 @@
-//! Commands and options that have got another name. clap accepts the former one, an `alias` that no help shows; here its user is told.
+//! Warnings for renamed commands and options. clap still accepts the old name as a hidden `alias`.
 
 use clap::Command;
 
-/// A warning for each word of a command line that is a former name.
+/// Returns a warning for each argument of a command line that is an old name.
 pub(crate) fn warnings(
     line: impl IntoIterator<Item = String>,
     mut command: &Command,
 ) -> Vec<String> {
     let mut warnings = Vec::new();
-    // What follows belongs to another program, or is a value.
+    // Arguments after `--` are values or belong to another program.
     for word in line.into_iter().skip(1).take_while(|word| word != "--") {
         let present = if let Some(long) = word.strip_prefix("--") {
             let long = long.split('=').next().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! The command line: what can be asked of the binary, and who answers. An error goes to standard error with its causes.
+//! Defines the command line and dispatches its commands. An error is printed to standard error with
+//! its causes.
 
 use crate::{aliases, cluster, help, output, run, simulators};
 use anyhow::Context as _;
@@ -19,10 +20,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
-/// `EX_CONFIG` of `sysexits.h`: starting again does not help (`RestartPreventExitStatus=78` in a systemd unit).
+/// `EX_CONFIG` of `sysexits.h`: starting again does not help (`RestartPreventExitStatus=78` in a
+/// systemd unit).
 pub(crate) const EXIT_CONFIG: u8 = 78;
 
-/// `EX_IOERR`: the store could not be opened and was left as it was; the service manager may try again.
+/// `EX_IOERR`: the store could not be opened and was left unchanged. The service manager may retry.
 pub(crate) const EXIT_STORE: u8 = 74;
 
 /// What `--version` prints after the name. Scripts read the number as the second word.
@@ -74,7 +76,8 @@ enum Command {
         config: Option<PathBuf>,
         /// The action, such as `baremetal:node:set_power_state`.
         action: Option<String>,
-        /// A role of the user. Keystone adds the roles that it implies: an admin is also manager, member and reader.
+        /// A role of the user. Keystone adds the roles that it implies: an admin is also manager,
+        /// member and reader.
         #[arg(long = "role", value_name = "ROLE")]
         roles: Vec<String>,
         /// User name.
@@ -134,7 +137,7 @@ enum ConfigCommand {
 
 /// Parses the command line, runs the command and turns its outcome into an exit code.
 pub(crate) fn main() -> ExitCode {
-    // A shell asks for the words that may come next.
+    // If a shell requested completions, this prints them and exits.
     CompleteEnv::with_factory(Cli::command).complete();
     let cli = Cli::parse();
     let line = std::env::args_os().filter_map(|word| word.into_string().ok());
@@ -150,7 +153,7 @@ pub(crate) fn main() -> ExitCode {
     }
 }
 
-/// Whether and when to start again.
+/// Returns the exit code for an error, which shows the service manager whether a restart can help.
 pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
     let (cluster, fatal) = (error.downcast_ref::<ClusterError>(), error.downcast_ref());
     if error.chain().any(|cause| cause.is::<ConfigErrors>())

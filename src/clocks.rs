@@ -1,4 +1,4 @@
-//! Time and chance of a real process: the ports that every crate is handed.
+//! The real implementations of the clock and randomness ports that are passed to every crate.
 
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::WallMs;

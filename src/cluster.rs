@@ -1,7 +1,8 @@
-//! `baton cluster`: what operators do to a cluster.
+//! `baton cluster`: the commands that administer a cluster.
 //!
-//! `init`, `join` and `restore` prepare the data directory of a conductor that does not run; `certs` makes certificates;
-//! everything else asks a running conductor on its admin endpoint, whichever it is.
+//! `init`, `join` and `restore` prepare the data directory of a conductor that is not running, and
+//! `certs` creates certificates. The commands of `MembersCommand` use the admin endpoint of any
+//! running conductor.
 
 use crate::{clocks, output};
 use anyhow::{Context as _, bail};
@@ -17,17 +18,18 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How long a newcomer asks for an id, beside two session periods: until then a member of the same host name that has died
-/// is known to be down.
+/// How long a joining conductor retries its request for an ID, in addition to two session periods.
+/// By then, a dead member with the same host name is known to be down.
 const JOIN_PATIENCE: Duration = Duration::from_secs(5);
 
 /// `baton cluster`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Create a cluster with this conductor as its only member. Its data directory must be empty. Start it with `baton
-    /// run`.
+    /// Create a cluster with this conductor as its only member. Its data directory must be empty.
+    /// Start it with `baton run`.
     Init(ConfigArgs),
-    /// Join a cluster with this conductor. Its data directory must be empty. Start it with `baton run`.
+    /// Join a cluster with this conductor. Its data directory must be empty. Start it with
+    /// `baton run`.
     Join {
         #[command(flatten)]
         config: ConfigArgs,
@@ -38,7 +40,8 @@ pub(crate) enum ClusterCommand {
     },
     #[command(flatten)]
     Members(MembersCommand),
-    /// Create a cluster from a backup, with this conductor as its only member. Its data directory must be empty.
+    /// Create a cluster from a backup, with this conductor as its only member. Its data directory
+    /// must be empty.
     Restore {
         #[command(flatten)]
         config: ConfigArgs,
@@ -68,7 +71,7 @@ pub(crate) enum ClusterCommand {
     },
 }
 
-/// Which configuration.
+/// The argument that selects the configuration file.
 #[derive(Debug, Args)]
 pub(crate) struct ConfigArgs {
     /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
@@ -77,7 +80,7 @@ pub(crate) struct ConfigArgs {
 }
 
 impl ConfigArgs {
-    /// What the user does next.
+    /// Returns the hint on how to start the conductor.
     fn start(&self) -> String {
         let file = self.config.as_deref();
         let file = file.map_or_else(String::new, |file| format!(" --config {}", file.display()));
@@ -101,7 +104,7 @@ impl ConfigArgs {
     }
 }
 
-/// Runs the command and prints what came of it.
+/// Runs the command and prints its result.
 pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<()> {
     let text = match command {
         ClusterCommand::Init(args) => init(&args.load()?).await? + &args.start(),

@@ -1,4 +1,4 @@
-//! What scripts rely on: command lines that are accepted, and exit codes.
+//! The contract for scripts: the accepted command lines and the exit codes.
 
 #[path = "../tests/contract/kept.rs"]
 mod kept;
@@ -10,7 +10,7 @@ use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory as _, Parser as _};
 use std::collections::BTreeSet;
 
-/// Whether baton understands a line. Nothing is carried out.
+/// Whether baton can parse a command line. The command is not run.
 fn is_accepted(line: &str) -> bool {
     match Cli::command().try_get_matches_from(line.split(' ')) {
         Ok(_) => true,
@@ -18,7 +18,7 @@ fn is_accepted(line: &str) -> bool {
     }
 }
 
-/// All ways to write an argument; of values that can be anything, one.
+/// Returns all spellings of an argument. For a free-form value, one placeholder is used.
 fn ways(arg: &Arg) -> Vec<String> {
     let mut names: Vec<String> = arg
         .get_long()
@@ -50,7 +50,8 @@ fn ways(arg: &Arg) -> Vec<String> {
     pairs.collect()
 }
 
-/// An option with the name of its value for a value, or with one that is a number or an address.
+/// Returns an option with its placeholder value, and variants with a number and an address as the
+/// value.
 fn with_values(way: &str) -> impl Iterator<Item = String> {
     let option = way.split_once(' ').map(|(option, _)| option);
     let others = option
@@ -59,7 +60,7 @@ fn with_values(way: &str) -> impl Iterator<Item = String> {
     std::iter::once(way.to_owned()).chain(others)
 }
 
-/// Lines that use each argument of a command, and of those below it.
+/// Returns command lines that use each argument of `command` and its subcommands.
 fn lines(command: &Command, path: &str) -> Vec<String> {
     let below = command.get_subcommands();
     let below: Vec<String> = below
@@ -72,7 +73,8 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
         .get_arguments()
         .partition(|arg| arg.is_required_set());
     let required: Vec<Vec<String>> = required.into_iter().map(ways).collect();
-    // With the first way to write each required argument, but for one.
+    // Builds a line with the first spelling of each required argument, except for the one that
+    // `other` replaces.
     let line = |other: Option<(usize, &String)>| {
         let words = required.iter().enumerate().map(|(at, ways)| match other {
             Some((changed, way)) if changed == at => way.as_str(),
@@ -94,7 +96,7 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
         let alone: Vec<String> = with_values(way)
             .map(|way| format!("{} {way}", lines[0]))
             .collect();
-        // Some need another one.
+        // Some options are accepted only together with another option.
         let pairs = alone
             .iter()
             .flat_map(|line| others.iter().map(move |other| format!("{line} {other}")));

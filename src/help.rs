@@ -1,8 +1,8 @@
-//! `baton --help`: the commands in groups, and examples. clap by itself lists them in one row.
+//! `baton --help`: the commands in groups, and examples. clap alone would print one flat list.
 
 use clap::Command;
 
-/// Each command is in one of them; a test sees to that.
+/// The groups of commands. A test checks that each command is in one.
 const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Inspect the fleet",
@@ -43,7 +43,7 @@ pub(crate) fn template(all: &Command) -> String {
         for name in names {
             let about = all.find_subcommand(name).and_then(Command::get_about);
             let about = about.map(ToString::to_string).unwrap_or_default();
-            // Its own help has the rest.
+            // Only the first sentence; the command's own help has the rest.
             let first = about.split(['.', ':']).next().unwrap_or_default();
             text += &format!("  {name:<16}{first}\n");
         }

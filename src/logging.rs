@@ -41,9 +41,11 @@ pub(crate) fn start(config: &Config) -> anyhow::Result<LogLevel> {
     Ok(LogLevel(handle))
 }
 
-/// openraft tells its every step at `info` and each vote that is not answered at `warn`, which every start has; unless the filter
-/// names it, only errors are shown. Its front, `openraft::raft`, calls each refused request an error, such as one at a member that
-/// does not lead or that we have stopped; whoever made the request reports that itself.
+/// Parses a log filter, and quiets openraft unless the filter names it. openraft logs every action
+/// at `info`, and each unanswered vote at `warn`, which happens at every start, so only its errors
+/// are shown. The target `openraft::raft` is off, because it logs each refused request as an error,
+/// for example at a member that is not the leader or was stopped. The caller reports such errors
+/// itself.
 fn parse(filter: &str) -> anyhow::Result<Targets> {
     let quiet = if filter.contains("openraft") {
         ""

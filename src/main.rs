@@ -1,7 +1,8 @@
 //! baton: a conductor cluster for bare-metal fleets, in one binary.
 //!
-//! This crate is the composition root: the command line, and the only place that sees every layer and joins siblings
-//! through the traits of `model::port`. It decides nothing about machines. A subcommand is one file.
+//! This crate is the composition root. It has the command line, and is the only place that sees
+//! every layer and connects the crates through the traits of `model::port`. It makes no decisions
+//! about machines. Each subcommand is in one file.
 
 mod aliases;
 mod cli;
@@ -21,7 +22,8 @@ mod simulators;
 mod wiring;
 
 fn main() -> std::process::ExitCode {
-    // The store, backups, keys and logs hold what only baton's own user may read, whatever the caller's umask is.
+    // The store, backups, keys and logs must be readable only by baton's own user, whatever the
+    // inherited umask is.
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     cli::main()
 }

@@ -1,11 +1,11 @@
-//! The only place that writes to the terminal. The log is another thing: it goes through `tracing`.
+//! The only place that writes to the terminal, apart from the log, which uses `tracing`.
 //!
-//! What is printed may quote users and machines, so control sequences in it are escaped.
+//! Output may quote users and machines, so control sequences in it are escaped.
 
 use baton_model::text::for_terminal;
 use std::io::{ErrorKind, Write as _, stderr, stdout};
 
-/// Prints a text on standard output. A reader that went away (`baton config show | head`) is no error.
+/// Prints a text on standard output. A closed pipe (`baton config show | head`) is not an error.
 pub(crate) fn print(text: &str) {
     let text = for_terminal(text);
     let newline = if text.ends_with('\n') { "" } else { "\n" };
@@ -18,12 +18,13 @@ pub(crate) fn print(text: &str) {
     }
 }
 
-/// Prints a warning on standard error, where no program takes it for a part of the output.
+/// Prints a warning on standard error, so that programs do not mistake it for output.
 pub(crate) fn warn(text: &str) {
     complain(&format!("warning: {text}"));
 }
 
-/// Prints a text on standard error; when even that fails there is nobody left to tell.
+/// Prints a text on standard error. A write error is ignored, because it cannot be reported
+/// anywhere.
 pub(crate) fn complain(text: &str) {
     drop(writeln!(stderr().lock(), "{}", for_terminal(text)));
 }

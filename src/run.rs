@@ -1,4 +1,4 @@
-//! `baton run`: one conductor, until it is told to stop.
+//! `baton run`: runs one conductor until it gets a stop signal.
 
 use crate::logging::{self, LogLevel};
 use crate::output;
@@ -13,7 +13,8 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// How often nobody is told that the process lives.
+/// The watchdog interval if the service manager has set none. It is long, because the notifications
+/// then have no effect.
 const UNWATCHED: Duration = Duration::from_secs(24 * 3600);
 
 /// Runs one conductor until SIGTERM or Ctrl-C.
@@ -24,7 +25,7 @@ pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
     let runtimes = Runtimes::start()?;
     let system = actix_rt::System::new();
     let outcome = system.block_on(serve(config, file, log, &runtimes));
-    // What is still running has been told to stop; nothing that matters waits.
+    // All remaining tasks were asked to stop, and none needs to finish.
     runtimes.shut_down();
     outcome
 }
@@ -51,7 +52,8 @@ async fn serve(
         process.listeners.admin
     ));
     tell(NotifyState::Ready);
-    // This is the thread of the actors: if it hangs, the service manager starts the process again.
+    // The watchdog is notified from the thread of the actors, so the service manager restarts the
+    // process if that thread hangs.
     let watchdog = sd_notify::watchdog_enabled().unwrap_or(UNWATCHED);
     let mut alive = tokio::time::interval(watchdog / 2);
     loop {
@@ -83,21 +85,22 @@ async fn serve(
     Ok(())
 }
 
-/// Tells systemd, if it has started this process.
+/// Notifies systemd, if it started this process.
 fn tell(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "could not notify the service manager");
     }
 }
 
-/// Says what `baton config check` would.
+/// Logs the warnings that `baton config check` would print.
 fn warn(config: &Config) {
     for warning in config.warnings() {
         tracing::warn!(warning, "warning about the configuration");
     }
 }
 
-/// All or nothing: a file with an error, or with a change that needs a restart, changes nothing.
+/// Reloads the configuration atomically: a file with an error, or with a change that needs a
+/// restart, changes nothing.
 fn reload(config: &mut Config, file: Option<&Path>, log: &LogLevel, process: &Process) {
     let new = match Config::load(file, &Environment::of_process()) {
         Ok(new) => new,

@@ -1,13 +1,14 @@
-//! The threads of one conductor's process, by what may hold them up.
+//! The thread pools of a conductor's process, separated so that they cannot block each other.
 //!
-//! Conversations with BMCs have threads of their own. A takeover of ten thousand Redfish BMCs is seconds of TLS handshakes, and a
-//! heartbeat or an API call must not stand in line behind them; the kernel shares the cores out between the two. Half of
-//! the cores do for BMCs: fewer threads hand each other less work, which is what a read that nobody else waits for costs most.
+//! Calls to BMCs have their own threads. A takeover of ten thousand Redfish BMCs causes seconds of
+//! TLS handshakes, and heartbeats and API calls must not queue behind them; the kernel shares the
+//! cores between the pools. BMCs get threads for half of the cores, because fewer threads mean
+//! fewer hand-offs between them, which are the main cost of an uncontended read.
 
 use anyhow::Context as _;
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// The runtimes beside the one that the actors live on.
+/// The runtimes other than that of the actors.
 pub(crate) struct Runtimes {
     io: Runtime,
     bmc: Runtime,
@@ -22,12 +23,12 @@ impl Runtimes {
         })
     }
 
-    /// Where Raft, peers and HTTP run.
+    /// Returns the runtime for Raft, peer connections and HTTP.
     pub(crate) fn io(&self) -> &Handle {
         self.io.handle()
     }
 
-    /// Where conversations with BMCs run.
+    /// Returns the runtime for calls to BMCs.
     pub(crate) fn bmc(&self) -> &Handle {
         self.bmc.handle()
     }
@@ -39,8 +40,8 @@ impl Runtimes {
     }
 }
 
-/// How many threads node actors live on. A hundred thousand machines read once a minute take a few hundredths of a core;
-/// more than one thread is for the bursts of work that users bring.
+/// Returns the number of threads for node actors. Reading a hundred thousand machines once a minute
+/// takes a few hundredths of a core; additional threads are for bursts of user requests.
 pub(crate) fn node_threads() -> usize {
     (cores() / 4).max(1)
 }

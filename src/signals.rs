@@ -1,16 +1,16 @@
-//! SIGTERM and SIGINT: how a process is told to stop.
+//! Handles the stop signals SIGTERM and SIGINT.
 
 use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Listens for Ctrl-C and SIGTERM from its making on; until then they end the process at once.
+/// Catches Ctrl-C and SIGTERM from its creation on. Before that, they end the process immediately.
 pub(crate) struct StopSignal {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl StopSignal {
-    /// Begins to listen.
+    /// Installs the signal handlers.
     pub(crate) fn listen() -> anyhow::Result<Self> {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?,
@@ -18,7 +18,7 @@ impl StopSignal {
         })
     }
 
-    /// Ends when the process is told to stop.
+    /// Waits for a stop signal.
     pub(crate) async fn received(&mut self) {
         tokio::select! {
             biased;

@@ -1,4 +1,5 @@
-//! `baton bmc-sim`, `baton compute-sim` and `baton dev`: simulators with their sockets, until Ctrl-C.
+//! `baton bmc-sim`, `baton compute-sim` and `baton dev`: simulators with their sockets, until
+//! Ctrl-C.
 
 use crate::output::print;
 use crate::signals::StopSignal;

@@ -1,4 +1,4 @@
-//! Wiring: joins the siblings through the ports of `model`, in the order in which they can start.
+//! Wiring: connects the crates through the ports of `model`, in the order in which they can start.
 
 use crate::clocks;
 use crate::runtimes::{Runtimes, node_threads};
@@ -39,10 +39,11 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts everything. The conductor's actors live on the calling thread; the rest on `runtimes`.
+    /// Starts everything. The conductor's actors run on the calling thread, and the rest on
+    /// `runtimes`.
     pub(crate) async fn start(config: &Config, runtimes: &Runtimes) -> anyhow::Result<Self> {
         let (io, env) = (runtimes.io(), clocks::env());
-        // What is wrong with the configuration shows before anything is touched.
+        // Report configuration errors before anything is changed.
         let compute = compute_client(config, &env)?;
         let services = services(config)?;
         let drives = DriveKeeper::new(config, env.clock.clone(), services.swift.clone());
@@ -136,14 +137,15 @@ impl Process {
         })
     }
 
-    /// Takes over reloaded options. `tests/it/live.rs` has the same three, to show that they have every option that is live.
+    /// Applies reloaded options. `tests/it/live.rs` uses the same three conversions to check that
+    /// they cover every reloadable option.
     pub(crate) fn reload(&self, config: &Config) {
         self.conductor.reload(Settings::from(config));
         self.listeners.set_options(ApiOptions::from(config));
         self.redfish.set_periods(&RedfishConfig::from(config));
     }
 
-    /// Stops as [`Process::stop`] does, and leaves the cluster for good.
+    /// Stops as [`Process::stop`] does, and leaves the cluster permanently.
     pub(crate) async fn leave(self, patience: Duration) -> anyhow::Result<()> {
         let cluster = self.end_work(patience).await;
         let aside = cluster.leave().await.context(
@@ -154,8 +156,9 @@ impl Process {
         Ok(())
     }
 
-    /// Stops in order: nodes handed over live, no new requests, sessions ended, the log closed. `patience` bounds the wait
-    /// for work that nobody else could finish.
+    /// Stops gracefully: hands the nodes over, stops accepting requests, ends the sessions and
+    /// closes the log. `drain_timeout` limits the wait for work that no other conductor could
+    /// finish.
     pub(crate) async fn stop(self, patience: Duration) {
         self.end_work(patience).await.shutdown().await;
     }
@@ -194,7 +197,8 @@ async fn start_bmc(config: &Config, env: &Env, runtime: &Handle) -> anyhow::Resu
     .await
 }
 
-/// The client of the compute service; `None` without one, which is no reason for a word: baton stands alone.
+/// Returns the client of the compute service, or `None` if none is configured. That needs no
+/// warning, because baton also runs standalone.
 fn compute_client(config: &Config, env: &Env) -> anyhow::Result<Option<Arc<dyn Compute>>> {
     let Some(options) = ComputeOptions::from_section(&config.nova)? else {
         return Ok(None);
@@ -203,7 +207,7 @@ fn compute_client(config: &Config, env: &Env) -> anyhow::Result<Option<Arc<dyn C
     Ok(Some(Arc::new(client)))
 }
 
-/// The other services of OpenStack that baton has a login at.
+/// Creates the clients of the other OpenStack services for which a login is configured.
 fn services(config: &Config) -> anyhow::Result<Services> {
     let plain = |login: Login| ServiceLogin::new(ComputeOptions::from_login(&login)?);
     let with_tls = |login: Login| {

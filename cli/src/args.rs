@@ -8,7 +8,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Which conductor to ask.
+/// Arguments that select the conductor to connect to.
 #[derive(Clone, Debug, Args)]
 pub struct AdminArgs {
     /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
@@ -25,7 +25,7 @@ impl AdminArgs {
     }
 }
 
-/// In which form the answer is wanted.
+/// Arguments that select the output format.
 #[derive(Clone, Debug, Args)]
 pub struct FormArgs {
     /// Print JSON.
@@ -42,9 +42,9 @@ impl FormArgs {
     }
 }
 
-/// The names of nodes that begin like this, for a shell that completes them.
+/// Returns the node names that start with `current`, for shell completion.
 pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
-    /// Nobody waits longer for a Tab.
+    /// The longest acceptable delay after the Tab key.
     const PATIENCE: Duration = Duration::from_secs(2);
     let ask = async |start: &str| {
         let admin = AdminArgs {
@@ -71,7 +71,7 @@ pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
         .collect()
 }
 
-/// The configuration that a command names, or that of this computer's conductor.
+/// Loads the configuration from `file`, or else from the default file of this host.
 pub(super) fn load(file: Option<&Path>) -> Result<Config, ClientError> {
     Config::load(Config::file(file), &Environment::of_process()).map_err(ClientError::because(
         "could not load the configuration".to_owned(),

@@ -12,13 +12,14 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How long one provision action may take. Conductors end work that hangs; erasing disks takes many hours.
+/// Timeout of one provision action. It is long because erasing disks takes many hours, and
+/// conductors end work that hangs.
 const LIMIT: Duration = Duration::from_secs(24 * 3600);
 
-/// BMCs that are read at the same time: as many as `baton power` switches.
+/// Number of BMCs that are read concurrently, the same as the default of `baton power --at-once`.
 const READS_AT_ONCE: usize = 50;
 
-/// What is compared, and whether it is changed.
+/// Arguments of `baton baseline`.
 #[derive(Debug, clap::Args)]
 pub struct BaselineArgs {
     /// Node names or patterns, such as `rack1-*`, and filters, such as `state=available`. Default
@@ -75,7 +76,7 @@ fn members(group: &Value) -> impl Iterator<Item = String> {
     list(&group["names"]).iter().map(word)
 }
 
-/// One baseline, with a row for each difference.
+/// Formats one baseline, with a table row for each difference.
 fn describe(one: &Value) -> String {
     let runbook = word(&one["runbook"]);
     if let Some(problem) = one["problem"].as_str() {
@@ -136,7 +137,8 @@ impl Operator {
         self.post(&path, json!({})).await.map(drop)
     }
 
-    /// Asks for a provision action, and waits until the node is in the state `end`.
+    /// Requests a provision action and waits for it to finish. Fails unless the node is then in
+    /// state `end`.
     async fn provision_until(
         &self,
         node: &Node,
@@ -146,7 +148,7 @@ impl Operator {
         let path = format!("/v1/nodes/{}", node.name);
         self.ask(Method::PUT, &format!("{path}/states/provision"), Some(body))
             .await?;
-        // A failed node keeps its target.
+        // A failed node keeps its `target_provision_state`.
         let rests = |now: &Value| {
             now["reservation"].is_null()
                 && (now["target_provision_state"].is_null()
@@ -160,9 +162,10 @@ impl Operator {
         Err(ClientError::new(format!("{state}: {error}")))
     }
 
-    /// Runs the runbook on one machine, checks the result, and brings the node back to its state. `steps`: those that the user has agreed to.
+    /// Runs the runbook on one machine, checks the result, and returns the node to its previous
+    /// state. `steps` are the steps that the user confirmed.
     async fn conform(&self, node: &Node, runbook: &str, steps: &Value) -> Result<(), ClientError> {
-        // Its turn may come hours after the question.
+        // Hours may have passed since the confirmation, so check the node again.
         let now = self.get(&format!("/v1/nodes/{}", node.name)).await?;
         let is_available = node.state == "available";
         if now["provision_state"] != node.state
@@ -212,7 +215,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Shows the differences, and applies a baseline if that is wanted.
+    /// Prints the differences and, with `--apply`, applies the baseline.
     pub(super) async fn baseline(
         &self,
         args: &BaselineArgs,
@@ -275,7 +278,8 @@ impl Operator {
         }
     }
 
-    /// Changes those of the nodes that differ and were just read, after a question.
+    /// Asks for confirmation, then runs the runbook on the nodes that differ and whose BMCs were
+    /// just read.
     async fn apply_baseline(
         &self,
         args: &BaselineArgs,

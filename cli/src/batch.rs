@@ -1,4 +1,4 @@
-//! Does something to many machines, some at a time, and stops by itself when too many fail.
+//! Runs an operation on many machines with limited concurrency, and stops when too many fail.
 
 use super::ClientError;
 use super::nodes::Node;
@@ -6,7 +6,7 @@ use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use std::cell::Cell;
 
-/// How fast, and how far.
+/// The concurrency limit and the number of tolerated failures of a batch.
 #[derive(Clone, Copy)]
 pub(super) struct Pace {
     pub(super) at_once: usize,
@@ -14,7 +14,8 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Each failure and the result are told. Work that has begun is finished, since it may take several requests.
+    /// Runs `work` for each node and prints each failure and a summary. An operation that has
+    /// started is never cancelled, because it may consist of several requests.
     pub(super) async fn run(
         self,
         nodes: &[Node],
@@ -56,7 +57,7 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// From the last line of a conductor's response to a bulk action.
+    /// Parses the last line of a conductor's response to a bulk action.
     pub(super) fn of(line: &Value) -> Self {
         let count = |key: &str| line[key].as_u64().unwrap_or(0);
         Self {

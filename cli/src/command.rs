@@ -1,4 +1,4 @@
-//! The commands of the command line that ask a running conductor.
+//! The commands that send requests to a running conductor.
 
 use super::args::{AdminArgs, FormArgs, load, names};
 use super::baseline::BaselineArgs;
@@ -16,7 +16,7 @@ use clap_complete::engine::ArgValueCompleter;
 use futures_util::future::LocalBoxFuture;
 use std::path::PathBuf;
 
-/// What operators ask about machines.
+/// Commands about nodes and their machines.
 #[derive(Debug, Subcommand)]
 pub enum FleetCommand {
     /// Show the status of the fleet and what needs attention.
@@ -64,7 +64,7 @@ pub enum FleetCommand {
         /// Name, UUID, BMC address or MAC address of the node.
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
-        /// What to do with it.
+        /// The options of the console.
         #[command(flatten)]
         args: ConsoleArgs,
     },
@@ -156,7 +156,7 @@ pub enum FleetCommand {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// What to do.
+        /// The options of the comparison.
         #[command(flatten)]
         args: BaselineArgs,
         /// As text or JSON.
@@ -168,7 +168,7 @@ pub enum FleetCommand {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// The other side.
+        /// How to connect to Ironic.
         #[command(flatten)]
         ironic: IronicArgs,
         /// Names or UUIDs of nodes. Default: all.
@@ -221,7 +221,7 @@ pub enum LockCommand {
 }
 
 impl FleetCommand {
-    /// Asks, and tells the answer in words. Warnings are no part of it.
+    /// Runs the command. The result goes to `print`, and warnings go to `warn`.
     ///
     /// # Errors
     /// [`ClientError`]
@@ -386,7 +386,7 @@ impl FleetCommand {
     }
 }
 
-/// What operators ask about conductors: a part of `baton cluster`.
+/// The subcommands of `baton cluster` that send requests to a running conductor.
 #[derive(Debug, Subcommand)]
 pub enum MembersCommand {
     /// Show the members with their versions, the leader, the feature level, the log positions and
@@ -412,9 +412,10 @@ pub enum MembersCommand {
         #[arg(long)]
         force: bool,
     },
-    /// Move all nodes of a conductor to the others. It gets no nodes until `undrain`, even after a restart.
+    /// Move all nodes of a conductor to the others. It gets no nodes until `undrain`, even after a
+    /// restart.
     Drain {
-        /// The conductor that is asked.
+        /// The conductor that receives the request.
         #[command(flatten)]
         admin: AdminArgs,
         /// Host name of the conductor.
@@ -422,7 +423,7 @@ pub enum MembersCommand {
     },
     /// Let a drained conductor manage nodes again.
     Undrain {
-        /// The conductor that is asked.
+        /// The conductor that receives the request.
         #[command(flatten)]
         admin: AdminArgs,
         /// Host name of the conductor.
@@ -451,7 +452,7 @@ pub enum MembersCommand {
 }
 
 impl MembersCommand {
-    /// Asks, and puts the answer into words.
+    /// Runs the command and returns the text to print.
     ///
     /// # Errors
     /// [`ClientError`]

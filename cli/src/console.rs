@@ -13,18 +13,19 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
-/// Between two attempts to read: about as long as a takeover.
+/// Delay before a failed read is retried: about the duration of a takeover.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Between two reads, so that a machine that prints all the time costs 30 requests a second at most.
+/// Delay between two reads, so that continuous output causes at most about 30 requests a second.
 const GATHER: Duration = Duration::from_millis(30);
-/// Bytes in one request: a quarter of a second at 9600 baud.
+/// Maximum bytes of input in one request: a quarter of a second at 9600 baud.
 const KEYS_AT_ONCE: usize = 256;
-/// Bytes that wait to be sent. The escape key is seen behind a paste of this size.
+/// Maximum bytes of queued input. The escape key still works after a paste of up to this size.
 const KEYS_WAITING_MAX: usize = 64 << 10;
-/// Takes back what a machine may have set: scroll region, colours, cursor keys, line wrap, hidden cursor.
+/// Resets the terminal settings that a machine may have changed: scroll region, colours, cursor
+/// keys, line wrap, hidden cursor.
 const RESET: &str = "\x1b7\x1b[r\x1b8\x1b[m\x1b[?1l\x1b[?7h\x1b[?25h\r\n";
 
-/// What to do with a console.
+/// Arguments of `baton console`.
 #[derive(Clone, Debug, Args)]
 pub struct ConsoleArgs {
     /// Enable the console first. It stays enabled.
@@ -49,11 +50,12 @@ fn control_key(text: &str) -> Result<u8, &'static str> {
     }
 }
 
-/// While it exists, each key goes to the machine, Ctrl-C too.
+/// Keeps the terminal in raw mode until dropped, so that every key, including Ctrl-C, goes to the
+/// machine.
 struct RawMode(Termios);
 
 impl RawMode {
-    /// `None` without a terminal.
+    /// Returns `None` if standard input is not a terminal.
     fn enter() -> Option<Self> {
         let before = tcgetattr(io::stdin()).ok()?;
         let mut raw = before.clone();
@@ -80,7 +82,8 @@ fn notice(text: &str) {
     drop(write!(io::stderr(), "\r\n[baton: {text}]\r\n"));
 }
 
-/// The keys, and the escape key apart from them: it works while no conductor responds.
+/// Reads standard input in a thread. Returns one channel for the keys and one for the escape key,
+/// so that the user can detach while no conductor responds.
 fn keyboard(escape: u8) -> (mpsc::Receiver<u8>, oneshot::Receiver<()>) {
     let ((press, keys), (leave, left)) = (mpsc::channel(KEYS_WAITING_MAX), oneshot::channel());
     // A read of tokio's stdin cannot be cancelled, and would keep the program from ending.
@@ -94,7 +97,7 @@ fn keyboard(escape: u8) -> (mpsc::Receiver<u8>, oneshot::Receiver<()>) {
 }
 
 impl Operator {
-    /// See the module.
+    /// Attaches the terminal to the console of `node`, or searches its history.
     pub(super) async fn console(
         &self,
         node: &str,
@@ -131,7 +134,7 @@ impl Operator {
         let typing = async {
             let mut typed = Vec::new();
             while keys.recv_many(&mut typed, KEYS_AT_ONCE).await > 0 {
-                // The rest of a character may still come.
+                // Hold back an incomplete UTF-8 character until its remaining bytes arrive.
                 let cut = str::from_utf8(&typed)
                     .err()
                     .filter(|error| error.error_len().is_none());
@@ -143,7 +146,8 @@ impl Operator {
                     && let Err(error) = self.post(&format!("{path}/input"), body).await
                 {
                     notice(&error.to_string());
-                    // The end of a command must not arrive without its beginning.
+                    // Discard queued input, so that the machine does not get the end of a command
+                    // without its beginning.
                     while keys.try_recv().is_ok() {}
                 }
             }
@@ -162,7 +166,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Shows the `last` output and all after it, until nobody reads standard output any more.
+    /// Prints the output in `last` and all later output, until standard output is closed.
     async fn follow(&self, path: &str, last: &RefCell<Value>) -> io::Result<()> {
         let mut problem = Value::Null;
         loop {

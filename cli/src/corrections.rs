@@ -1,4 +1,5 @@
-//! `baton corrections`: shows the machines that power sync does not switch, and decides about them.
+//! `baton corrections`: lists the machines that power sync does not correct, and resumes or accepts
+//! them.
 
 use super::args::{AdminArgs, FormArgs};
 use super::screen::confirm;
@@ -42,7 +43,7 @@ pub enum CorrectionsCommand {
     Accept(DecisionArgs),
 }
 
-/// Which of the waiting machines.
+/// Arguments of `resume` and `accept`.
 #[derive(Debug, Args)]
 pub struct DecisionArgs {
     #[command(flatten)]
@@ -59,7 +60,7 @@ pub struct DecisionArgs {
     yes: bool,
 }
 
-/// The words of one decision.
+/// The API verb and the messages of `resume` or `accept`.
 struct Decision {
     verb: &'static str,
     question: &'static str,
@@ -147,7 +148,7 @@ impl Operator {
     }
 }
 
-/// The operator's hold, if there is one.
+/// Describes the operator's hold, if there is one.
 fn held(hold: &Value) -> Option<String> {
     let (reason, since) = (hold["reason"].as_str()?, word(&hold["since"]));
     let until = hold["until"].as_str();

@@ -1,4 +1,5 @@
-//! The commands that ask a running conductor, on its admin endpoint. The `baton` program puts them together with those that run one.
+//! The commands that send requests to the admin endpoint of a running conductor. The `baton`
+//! program combines them with the commands that run a conductor.
 
 mod args;
 mod baseline;
@@ -37,34 +38,36 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio::try_join;
 
-/// How long a conductor that leaves may take to hand over and end.
+/// How long a leaving conductor may take to hand over its nodes and exit.
 const LEAVE_LIMIT: Duration = Duration::from_secs(90);
 
-/// What is said to somebody who has shown neither a token nor a password.
+/// Advice that is appended to the error for a 401 response.
 const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its configuration and as the same user, or set `[admin] token`.";
 
-/// Work goes on while the conductor that is asked about it restarts, which takes less than this.
+/// How long polling tolerates failed requests. Work continues while the polled conductor restarts,
+/// and a restart takes less than this.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// The admin endpoint of one conductor.
+/// A client of the admin endpoint of one conductor or, for an import, of Ironic's API.
 struct Operator {
     client: Client,
-    /// What is said if nobody answers.
+    /// The error message for a server that does not respond.
     silent: String,
-    /// What is said after a refused login.
+    /// Advice that is appended to the error for a 401 response.
     needs_login: &'static str,
-    /// How long a request is repeated while its node is locked.
+    /// How long a request is retried while its node is locked.
     lock_wait: Duration,
 }
 
 impl Operator {
-    /// Asks the conductor of this configuration, or the one whose admin endpoint is at `other`.
+    /// Creates a client for the conductor of this configuration, or for the admin endpoint at
+    /// `other`.
     fn new(config: &Config, other: Option<&str>) -> Result<Self, ClientError> {
         let admin = &config.admin;
         let address = match other {
-            // As `baton dev` prints it.
+            // Also accept a URL, as `baton dev` prints it.
             Some(address) => {
                 let address = address.trim_end_matches('/');
                 let bare = address.strip_prefix("http://");
@@ -76,7 +79,7 @@ impl Operator {
         let own = admin.cert_file.as_deref();
         let signers: Vec<&Path> = match admin.ca_file.as_deref() {
             Some(file) => vec![file],
-            // It has signed itself, or was signed as the certificates of the peers are.
+            // The certificate is self-signed, or signed by the CA of the cluster.
             None => own
                 .into_iter()
                 .chain(config.cluster.ca_file.as_deref().filter(|_| own.is_some()))
@@ -84,7 +87,8 @@ impl Operator {
         };
         let mut client = match signers.as_slice() {
             [_, ..] => {
-                // Its own listener it knows by its host name, which is what its certificate is for.
+                // The local listener is verified against the host name, for which its certificate
+                // is issued.
                 let name = other.is_none().then(|| {
                     let host = config.host();
                     let what =
@@ -104,7 +108,7 @@ impl Operator {
             [] => Client::new(format!("http://{address}")),
         };
         let token = match other {
-            // What this conductor drew for itself is nobody else's business.
+            // Never send the token that the local conductor generated to another conductor.
             Some(_) => admin.token.clone(),
             None => AdminToken::of_operator(config),
         };
@@ -132,7 +136,7 @@ impl Operator {
         response.map_err(ClientError::because(self.silent.clone()))
     }
 
-    /// The body of a successful response, or the text of an error response.
+    /// Returns the body of a successful response, or the text of an error response as the error.
     fn checked(&self, status: u16, body: Value) -> Result<Value, ClientError> {
         if (200..300).contains(&status) {
             return Ok(body);
@@ -156,7 +160,7 @@ impl Operator {
         let deadline = Instant::now() + self.lock_wait;
         loop {
             let (status, response) = self.send(method.clone(), path, body.clone()).await?;
-            // Other conflicts, such as a name that is taken, do not pass.
+            // Other conflicts, such as a duplicate name, are permanent and are not retried.
             let is_locked = status == 409 && response.to_string().contains("is locked by");
             if !is_locked || Instant::now() >= deadline {
                 return self.checked(status, response);
@@ -169,7 +173,7 @@ impl Operator {
         self.ask(Method::POST, path, Some(body)).await
     }
 
-    /// The cluster and its members.
+    /// Formats the status of the cluster and its members.
     async fn status(&self, json: bool) -> Result<String, ClientError> {
         let mut cluster = self.ask(Method::GET, "/admin/v1/cluster", None).await?;
         let members = self.ask(Method::GET, "/admin/v1/members", None).await?;
@@ -188,7 +192,7 @@ impl Operator {
         self.ask(Method::GET, path, None).await
     }
 
-    /// Looks at `path` until nothing goes on there any more.
+    /// Polls `path` until `is_done` accepts the response, for at most `limit`.
     async fn until(
         &self,
         path: &str,
@@ -198,7 +202,8 @@ impl Operator {
         let deadline = Instant::now() + limit;
         let mut answered = Instant::now();
         while Instant::now() < deadline {
-            // What was asked for is in the record when the request is accepted.
+            // The record reflects a request as soon as it is accepted, so the first poll cannot see
+            // the earlier state.
             match self.get(path).await {
                 Ok(shown) if rests(&shown) => return Ok(shown),
                 Ok(_) => answered = Instant::now(),
@@ -212,8 +217,8 @@ impl Operator {
         Err(ClientError::new(text))
     }
 
-    /// The fleet in numbers, the conductors, and what needs attention. With 100,000 nodes each takes a moment, so all are asked
-    /// for at once.
+    /// Fetches the fleet summary, the members and the problems that need attention. The requests
+    /// run concurrently, because each takes a noticeable time with 100,000 nodes.
     async fn parts(&self) -> Result<[Value; 3], ClientError> {
         let told = try_join!(
             self.get("/admin/v1/summary"),
@@ -223,13 +228,13 @@ impl Operator {
         Ok(told.into())
     }
 
-    /// How the fleet is, and what needs attention.
+    /// Formats the fleet summary and the problems that need attention.
     async fn fleet(&self) -> Result<String, ClientError> {
         let [summary, members, attention] = self.parts().await?;
         Ok(words::fleet(&summary, &members, &attention))
     }
 
-    /// The same for programs.
+    /// Like `fleet`, but as JSON.
     async fn fleet_json(&self) -> Result<String, ClientError> {
         let [summary, members, attention] = self.parts().await?;
         let members = &members["members"];
@@ -237,13 +242,13 @@ impl Operator {
         Ok(format!("{fleet:#}"))
     }
 
-    /// The fleet and the running work.
+    /// Formats the fleet status and the running work, for `baton top`.
     async fn glance(&self) -> Result<String, ClientError> {
         let (fleet, locks) = (self.fleet().await?, self.locks(false).await?);
         Ok(format!("{fleet}\n\nrunning operations\n{locks}"))
     }
 
-    /// What a node does, waits for and went through; as JSON if wanted.
+    /// Formats the state, running operation and recent events of a node, as text or JSON.
     async fn node(&self, node: &str, json: bool) -> Result<String, ClientError> {
         let found = self.get(&format!("/admin/v1/nodes/{node}")).await?;
         Ok(if json {
@@ -260,7 +265,7 @@ impl Operator {
         })
     }
 
-    /// Who holds which node.
+    /// Formats the list of node locks.
     async fn locks(&self, json: bool) -> Result<String, ClientError> {
         let locks = self.get("/admin/v1/locks").await?;
         Ok(if json {
@@ -285,7 +290,7 @@ impl Operator {
         Ok(format!("{node} is no longer locked"))
     }
 
-    /// Lets the asked conductor leave the cluster, and waits until it has ended.
+    /// Makes the conductor leave the cluster, and waits until it stops responding.
     async fn leave(&self) -> Result<String, ClientError> {
         let answer = self.post("/admin/v1/cluster/leave", json!({})).await?;
         let leaving = &answer["leaving"];
@@ -305,7 +310,7 @@ impl Operator {
         )))
     }
 
-    /// Removes a member for good.
+    /// Removes a member permanently.
     async fn remove(&self, conductor: &str, force: bool) -> Result<String, ClientError> {
         let body = json!({"conductor": conductor, "force": force});
         let answer = self.post("/admin/v1/cluster/remove", body).await?;
@@ -319,7 +324,7 @@ impl Operator {
         self.post(&path, json!({})).await.map(drop)
     }
 
-    /// Moves the leadership to this conductor, or to whichever is readiest.
+    /// Transfers leadership to `conductor`, or else to the most suitable member.
     async fn transfer_leader(&self, conductor: Option<&str>) -> Result<String, ClientError> {
         let body = match conductor {
             Some(conductor) => json!({"conductor": conductor}),
@@ -329,7 +334,8 @@ impl Operator {
         Ok(format!("conductor {} is the leader now", answer["leader"]))
     }
 
-    /// Writes the replicated state to a new file. With `stale`, as the asked conductor knows it.
+    /// Writes the replicated state to a new file. With `stale`, uses the conductor's local copy,
+    /// which may be out of date.
     async fn backup(&self, file: &Path, stale: bool) -> Result<String, ClientError> {
         let path = format!("/admin/v1/cluster/backup?stale={stale}");
         let bytes = self.client.download(&path, file).await?;
@@ -346,7 +352,8 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Where a listener on all addresses is reached from its own machine.
+/// Returns the address at which `listen` is reachable from the same host: loopback if it is a
+/// wildcard address.
 fn reachable(listen: SocketAddr) -> SocketAddr {
     if listen.ip().is_unspecified() {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), listen.port())
@@ -360,7 +367,8 @@ mod tests {
     use super::*;
     use std::io::{BufRead as _, BufReader, Write as _};
 
-    /// An operator of a server that gives these answers. With the status 0, it hangs up.
+    /// Returns a client of a test server that sends these responses in order. Status 0 closes the
+    /// connection instead.
     fn answered(answers: &'static [(u16, &str)]) -> Operator {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();

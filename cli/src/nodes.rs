@@ -1,11 +1,11 @@
-//! `baton nodes`: the fleet as a list; and the nodes that words select, for whoever does something to them.
+//! `baton nodes`: lists nodes. Also resolves selectors for other commands.
 
 use super::status::columns;
 use super::{ClientError, Operator, list};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// A node, as the fleet tells it.
+/// A node as `/admin/v1/fleet` reports it.
 pub(super) struct Node {
     pub(super) name: String,
     pub(super) state: String,
@@ -16,7 +16,8 @@ pub(super) struct Node {
     pub(super) is_protected: bool,
 }
 
-/// The nodes of `/admin/v1/fleet` by name. They come as columns with places in lists of words.
+/// Parses the response of `/admin/v1/fleet` and sorts the nodes by name. The response is
+/// column-oriented, and its cells are indexes into string tables.
 pub(super) fn read(fleet: &Value) -> Vec<Node> {
     let cell = |key: &str, row: usize| fleet[key].get(row).and_then(Value::as_u64).unwrap_or(0);
     let word = |words: &str, key: &str, row: usize| {
@@ -72,7 +73,7 @@ fn table(nodes: Vec<Node>) -> String {
     columns(&rows)
 }
 
-/// A selector as the query of a URL.
+/// Encodes a selector as the query of a URL.
 pub(super) fn select_query(select: &str) -> String {
     form_urlencoded::Serializer::new(String::new())
         .append_pair("select", select)
@@ -80,7 +81,7 @@ pub(super) fn select_query(select: &str) -> String {
 }
 
 impl Operator {
-    /// The nodes that these words select, all without any.
+    /// Returns the nodes that match the selector, or all nodes if it is empty.
     pub(super) async fn selected(
         &self,
         select: &str,
@@ -94,7 +95,7 @@ impl Operator {
         Ok(read(&fleet))
     }
 
-    /// The same in words, or as JSON.
+    /// Formats the selected nodes as a table or as JSON.
     pub(super) async fn nodes(
         &self,
         select: &str,

@@ -1,4 +1,5 @@
-//! `baton power`: asks a conductor for a bulk action, after a confirmation, and prints its results.
+//! `baton power`: requests a bulk action from a conductor after a confirmation, and prints the
+//! results.
 
 mod legacy;
 
@@ -13,7 +14,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 use std::io::IsTerminal as _;
 
-/// What is done to machines.
+/// The power actions of `baton power`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum PowerAction {
     /// Power on.
@@ -40,14 +41,14 @@ impl PowerAction {
     }
 }
 
-/// Which machines, and how many at a time.
+/// The action, selector and options of one `baton power` command.
 pub(super) struct Plan {
     pub(super) action: PowerAction,
-    /// The selector of their nodes.
+    /// The node selector.
     pub(super) select: String,
     pub(super) is_emergency: bool,
     pub(super) is_trial: bool,
-    /// Nobody is asked.
+    /// Skip the confirmation prompt.
     pub(super) is_sure: bool,
     pub(super) pace: Pace,
 }
@@ -60,7 +61,8 @@ impl Plan {
         format!("/admin/v1/bulk/{emergency}{action}")
     }
 
-    /// Shows a preview, and asks if it has several machines. Whether to go on.
+    /// Shows the preview and, for more than one machine, asks for confirmation. Returns whether to
+    /// proceed.
     fn review(
         &self,
         preview: &Value,
@@ -97,7 +99,7 @@ impl Plan {
     }
 }
 
-/// These nodes in the form of a conductor's preview.
+/// Describes these nodes in the format of a conductor's preview.
 fn preview_of(nodes: &[Node]) -> Value {
     let count = |is: fn(&Node) -> bool| nodes.iter().filter(|node| is(node)).count();
     json!({
@@ -108,7 +110,7 @@ fn preview_of(nodes: &[Node]) -> Value {
     })
 }
 
-/// What is asked before something is done to these machines.
+/// Returns the confirmation prompt for applying the action `what` to these machines.
 pub(super) fn question(what: &str, nodes: &[Node]) -> String {
     question_of(what, &preview_of(nodes))
 }
@@ -140,7 +142,7 @@ impl Operator {
             return Err(ClientError::new("--emergency works only with `off`"));
         }
         if plan.select.trim().is_empty() {
-            // As an empty variable of a script leaves it.
+            // This typically comes from an empty variable in a script.
             let text = "the selector is empty; `*` selects all nodes";
             return Err(ClientError::new(text));
         }
@@ -154,7 +156,8 @@ impl Operator {
         if !plan.review(&preview, tell, warn)? {
             return Ok(());
         }
-        // A person has confirmed these machines and no others. An emergency does not start over.
+        // Send the digest only if a person confirmed the list, so that exactly those machines are
+        // switched. An emergency must not fail because the list changed.
         let is_confirmed = !plan.is_sure && !plan.is_emergency && std::io::stdin().is_terminal();
         let body = json!({
             "select": plan.select,

@@ -31,7 +31,8 @@ pub enum RackCommand {
         #[arg(required = true, value_name = "SELECTOR")]
         select: Vec<String>,
     },
-    /// Remove the assignment. The rack of the selected nodes is then the address block of their BMCs.
+    /// Remove the assignment. The rack of the selected nodes is then the address block of their
+    /// BMCs.
     Unset {
         /// The conductor.
         #[command(flatten)]

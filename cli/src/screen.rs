@@ -1,4 +1,4 @@
-//! What needs a terminal: something that is shown again and again, and questions.
+//! Features that need a terminal: periodically refreshed output and confirmation prompts.
 
 use super::ClientError;
 use baton_model::causes::with_causes;
@@ -11,17 +11,19 @@ const EVERY: Duration = Duration::from_secs(1);
 /// Moves the cursor to the top left, and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
-/// Shows what `look` gives until somebody ends it; once, if nobody watches. While no conductor answers, it says so and goes on.
+/// Prints the output of `fetch` every second until interrupted, or once if standard output is not a
+/// terminal. Later errors are displayed and do not end the loop.
 ///
 /// # Errors
-/// The first look has failed: an address may be wrong.
+/// The first call of `fetch` failed, for example because of a wrong address.
 pub(super) async fn repeat(
     look: impl AsyncFn() -> Result<String, ClientError>,
     tell: &dyn Fn(&str),
 ) -> Result<(), ClientError> {
     let mut text = look().await?;
     while io::stdout().is_terminal() {
-        // `tell` would escape it. If it cannot be written, `tell` reports that.
+        // Written directly, because `print` would escape the control sequence. A write error is
+        // reported by the following `print`.
         drop(write!(io::stdout(), "{CLEAR}"));
         tell(&cut_to_screen(&for_terminal(&text)));
         tokio::time::sleep(EVERY).await;
@@ -34,7 +36,7 @@ pub(super) async fn repeat(
     Ok(())
 }
 
-/// As much of a text as the terminal has room for.
+/// Truncates `text` to the size of the terminal.
 fn cut_to_screen(text: &str) -> String {
     let size = rustix::termios::tcgetwinsize(io::stdout());
     let (rows, columns) = size.map_or((24, 80), |size| (size.ws_row, size.ws_col));
@@ -43,7 +45,8 @@ fn cut_to_screen(text: &str) -> String {
     lines.map(cut).collect::<Vec<_>>().join("\n")
 }
 
-/// Asks whoever sits at the terminal. Programs, which have none, are not asked.
+/// Asks the user for confirmation. Returns `true` without a prompt if standard input is not a
+/// terminal.
 pub(super) fn confirm(question: &str) -> bool {
     let (answers, mut out) = (io::stdin(), io::stderr());
     if !answers.is_terminal() {

@@ -1,4 +1,4 @@
-//! The sensors and the event log of a machine in the lines of `baton node`.
+//! Formats the sensors and the event log of a machine for `baton node`.
 
 use super::status::word;
 use super::{LOOK_EVERY, Operator, list};
@@ -6,14 +6,17 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long new readings are waited for. Whoever asks about a node with a dead BMC wants the rest of the answer soon.
+/// How long to wait for new readings. It is short, so that a dead BMC does not delay the rest of
+/// the output.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Entries of the event log that are shown whatever their severity. They leave room for the rest on one screen.
+/// Number of the newest log entries that are shown regardless of severity. It is small, so that the
+/// output fits on one screen.
 const NEWEST_MAX: usize = 5;
 
 impl Operator {
-    /// What is known of the sensors of a node; null from a conductor of a version without sensors.
+    /// Fetches the sensor readings of a node. Returns null on failure, as with a conductor of a
+    /// version without sensors.
     pub(super) async fn sensors(&self, node: &str) -> Value {
         let path = format!("/admin/v1/nodes/{node}/sensors");
         let deadline = Instant::now() + PATIENCE;
@@ -27,7 +30,7 @@ impl Operator {
     }
 }
 
-/// The highest values, each sensor that is not OK, and why readings are missing.
+/// Formats the highest values, each sensor that is not OK, and the reason for missing readings.
 pub(super) fn lines(told: &Value) -> Vec<String> {
     let amount =
         |of: &Value, unit: &Value| Some(format!("{} {}", of["value"].as_f64()?, word(unit)));
@@ -57,7 +60,7 @@ pub(super) fn lines(told: &Value) -> Vec<String> {
     lines
 }
 
-/// The newest entries of the event log, and older ones that are critical.
+/// Formats the newest entries of the event log, and older ones that are critical.
 pub(super) fn events(told: &Value) -> Vec<String> {
     let log = &told["log"];
     let mut lines = Vec::from_iter(

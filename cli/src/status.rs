@@ -63,7 +63,7 @@ pub(super) fn table(status: &Value) -> String {
     text + &columns(&rows)
 }
 
-/// Rows with cells of the same width below each other.
+/// Formats rows as aligned columns.
 pub(super) fn columns<const N: usize>(rows: &[[String; N]]) -> String {
     let widths: Vec<usize> = (0..N)
         .map(|column| {

@@ -1,4 +1,5 @@
-//! `baton support-bundle`: what a conductor knows of itself, its cluster and the nodes in trouble, in one file.
+//! `baton support-bundle`: writes diagnostic data about a conductor, its cluster and the nodes with
+//! problems to one file.
 
 use super::{ClientError, Operator, doctor, list};
 use baton_config::Config;
@@ -9,7 +10,7 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
 
-/// What is asked of the admin endpoint, which tells no passwords.
+/// The admin paths to fetch. Their responses contain no passwords.
 const REPORTS: &[&str] = &[
     "/admin/v1/cluster",
     "/admin/v1/members",
@@ -25,13 +26,15 @@ const REPORTS: &[&str] = &[
     "/admin/v1/compute/dead",
 ];
 
-/// Nodes in trouble that are told in full. Others like them have the same cause.
+/// Maximum number of nodes whose details are included. More nodes with the same problems would show
+/// the same causes.
 const NODES_MAX: usize = 50;
 
-/// Nodes of one problem that are told in full.
+/// Maximum number of nodes per problem whose details are included.
 const NODES_EACH: usize = 3;
 
-/// Asks for everything and writes it to a new file. What is not answered is told in its place.
+/// Fetches all reports and writes them to a new file. A failed request is recorded in place of its
+/// report.
 pub(super) async fn write(
     operator: &Operator,
     config: &Config,
@@ -39,7 +42,7 @@ pub(super) async fn write(
 ) -> Result<String, ClientError> {
     let name = file.display();
     let cannot = || ClientError::because(format!("could not write {name}"));
-    // It fails before anything is asked, and never replaces a file.
+    // Create the file first, to fail before any request. An existing file is never replaced.
     let mut out = File::create_new(file).map_err(cannot())?;
     let mut all = json!({
         "version": env!("CARGO_PKG_VERSION"),

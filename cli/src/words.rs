@@ -1,13 +1,13 @@
-//! What a conductor knows, in words for the terminal.
+//! Renders the responses of a conductor as text for the terminal.
 
 use super::list;
 use super::status::word;
 use serde_json::Value;
 
-/// Names in one line; the rest is a number.
+/// Maximum number of names in one line. The rest are only counted.
 const NAMES_MAX: usize = 5;
 
-/// A span for people: `3 min 12 s`.
+/// Formats a duration for people: `3 min 12 s`.
 fn span(ms: &Value) -> String {
     let Some(seconds) = ms.as_u64().map(|ms| ms / 1000) else {
         return "an unknown time".to_owned();
@@ -25,7 +25,7 @@ fn span(ms: &Value) -> String {
     }
 }
 
-/// The first names of a list, which may be cut, and how many others there are.
+/// Formats the first few of `names`, and how many of the total `all` are not shown.
 pub(super) fn names(names: &[Value], all: u64) -> String {
     let mut told: Vec<String> = names.iter().take(NAMES_MAX).map(word).collect();
     let others = all.saturating_sub(u64::try_from(told.len()).unwrap_or(u64::MAX));
@@ -42,7 +42,7 @@ fn counts(map: &Value) -> String {
     counts.join(", ")
 }
 
-/// The fleet in a few lines, and then whatever somebody should look at, with what helps.
+/// Formats the fleet summary, followed by each problem that needs attention and its remedy.
 pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> String {
     let conductors = list(&members["members"]);
     let up = conductors.iter().filter(|one| one["status"] == "up");
@@ -87,11 +87,11 @@ fn operation(lock: &Value) -> String {
     }
 }
 
-/// What a node does, waits for and went through.
+/// Formats the state, running operation and recent events of a node.
 pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     let live = &node["live"];
     let mut lines = vec![format!("{} ({})", word(&node["name"]), word(&node["uuid"]))];
-    // A line feed in a value must not begin what looks like another field.
+    // Indent continuation lines, so that a line feed in a value cannot fake another field.
     let mut line = |name: &str, text: String| {
         let text = text.replace('\n', &format!("\n{:14}", ""));
         lines.push(format!("  {name:<12}{text}"));
@@ -188,7 +188,7 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     lines.join("\n")
 }
 
-/// Who holds which node, the oldest lock first.
+/// Formats the node locks, the oldest first.
 pub(super) fn locks(locks: &Value) -> String {
     let held = list(&locks["locks"]);
     if held.is_empty() {

@@ -1,17 +1,19 @@
-//! Threads for what takes seconds or minutes of a processor: to check, unpack and pack images.
+//! Low-priority threads for CPU-heavy tasks: checking, decompressing and compressing images.
 //!
-//! They get what the rest of the conductor leaves. Twenty images at once would otherwise make Raft's heartbeats late, and a late
-//! heartbeat costs a cluster its leader.
+//! At normal priority, twenty concurrent images would delay Raft's heartbeats, and the cluster
+//! would lose its leader.
 
 use rustix::process::setpriority_process;
 use std::io;
 use std::thread;
 use tokio::sync::oneshot;
 
-/// The priority of these threads and of those that they start. A thread with 0 gets nine times as much as one with 10.
+/// The nice value of these threads and their child threads. A thread with 0 gets nine times as much
+/// CPU time as one with 10.
 const NICENESS: i32 = 10;
 
-/// Runs `work` on a thread of its own. It goes on if the caller gives up: it must notice that by itself.
+/// Runs `work` on its own thread. Dropping the future does not stop `work`, which must detect
+/// cancellation itself.
 pub(crate) async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {
@@ -23,7 +25,7 @@ pub(crate) async fn run<T: Send + 'static>(
             if let Err(error) = setpriority_process(None, NICENESS) {
                 tracing::debug!(%error, "image work runs with ordinary priority");
             }
-            // Whoever gave up needs no result.
+            // The send fails only if the caller no longer waits for the result.
             drop(sender.send(work()));
         })?;
     done.await

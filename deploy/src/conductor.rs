@@ -1,6 +1,7 @@
-//! Deployments of one conductor: what machines may fetch, and what their agents are told, from the records of their nodes.
+//! The deployment service of one conductor: serves files to machines and sends commands to their
+//! agents, based on the node records.
 //!
-//! Nothing about a machine is kept here, so a new owner of a node goes on with what its record says.
+//! It keeps no state per machine, so a new owner of a node can continue from the record.
 
 mod connect;
 mod document;
@@ -44,16 +45,18 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-/// Between two reports of the same fetch: a BMC makes hundreds of requests for one medium.
+/// Minimum interval between two progress reports for the same file. A BMC makes hundreds of
+/// requests for one medium.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-/// Machines whose fetches are remembered.
+/// Maximum number of downloads whose last report time is kept.
 const REPORTS_MAX: usize = 10_000;
 
-/// See the module.
+/// The handle of the deployment service, which implements the `Agents` port and serves boot files
+/// and images.
 #[derive(Clone)]
 pub struct Deployments(Arc<Inner>);
 
-/// The services of OpenStack that baton has a login at.
+/// Authenticated clients of the configured OpenStack services.
 pub struct Services {
     /// For images.
     pub glance: Option<Trusted>,
@@ -82,11 +85,12 @@ struct Inner {
 }
 
 impl Deployments {
-    /// Opens the image store and reads the boot loaders; `None` if machines cannot reach this conductor. What machines fetch is
-    /// told to the owners of their nodes through `nodes`.
+    /// Opens the image store and reads the boot loaders. Returns `None` if this conductor has no
+    /// listener for machines. Download progress is reported to the owners of the nodes through
+    /// `nodes`.
     ///
     /// # Errors
-    /// What an operator has to change.
+    /// A message that describes what the operator has to change.
     pub fn open(
         config: &Config,
         env: &Env,
@@ -127,7 +131,8 @@ impl Deployments {
         };
         let options = WebOptions {
             reach: Reach {
-                // A conductor that serves this machine only is there to be tried out, and so are its image servers.
+                // A conductor that listens on loopback is a test setup, so its image servers may be
+                // on loopback too.
                 loopback: listen.ip().is_loopback(),
                 private_redirects: config.deploy.allow_private_redirects,
             },
@@ -138,7 +143,7 @@ impl Deployments {
         let registries = Registries::new(&config.oci, options.clone())?;
         let glance = services.glance.map(|(service, tls)| {
             let reach = Reach {
-                // It is the operator who names it.
+                // The operator configures the address of Glance, so it is trusted.
                 loopback: true,
                 ..options.reach
             };
@@ -212,15 +217,15 @@ impl Deployments {
         }))))
     }
 
-    /// The firmware that is served at this address, for an upload.
+    /// Opens the firmware file that is served at `address`, for an upload to a BMC.
     ///
     /// # Errors
-    /// Why there is none.
+    /// The reason why the file is not available.
     pub async fn firmware(self, address: Box<str>) -> Result<Served, String> {
         self.0.files.open_firmware(&address).await
     }
 
-    /// Answers a machine or its BMC.
+    /// Handles a request of a machine or its BMC.
     pub async fn serve<B>(&self, peer: IpAddr, request: &Request<B>) -> Response<Served> {
         match self.0.loader.serve(request).await {
             Some(response) => response,
@@ -336,7 +341,7 @@ impl Inner {
         }
     }
 
-    /// Has the agent carry out a command that it must not fail at.
+    /// Runs a command in the agent, and treats a failed command as a permanent failure.
     async fn done(
         &self,
         node: &NodeRecord,
@@ -377,7 +382,8 @@ fn agent(node: &NodeRecord) -> Result<Agent, AgentFailure> {
     })
 }
 
-/// Tells the owner of a node what its machine fetches.
+/// Returns a rate-limited callback that reports the progress of a machine's downloads to the owner
+/// of its node.
 fn reporter(nodes: Arc<dyn NodeGateway>, runtime: Handle) -> impl Fn(Fetch) + Send + Sync {
     let told = Mutex::new(BTreeMap::<(NodeId, Item), Instant>::new());
     move |fetch| {

@@ -1,9 +1,11 @@
-//! Config drives: what a user wants the new system to find, in the three forms that Ironic takes.
+//! Config drives: the user's data for the new system, in the three forms that Ironic accepts.
 //!
-//! A drive is checked when a user hands it in, and made when the agent fetches it, so it is in no record of a node more than
-//! once. What the user wrote is never changed: only `uuid` and `name` are added to metadata that lacks them.
+//! A drive is validated when the user submits it and built when the agent fetches it, so the node
+//! record holds it only once. The user's content is never changed, except that `uuid` and `name`
+//! are added to metadata that lacks them.
 //!
-//! Everything here that decodes or packs takes up to half a second for the largest drive: call it where that may block.
+//! Decoding or compressing the largest drive takes up to half a second, so call these functions
+//! only where blocking is allowed.
 
 use crate::iso::{Iso, IsoFile};
 use crate::web::WebAddress;
@@ -20,28 +22,30 @@ use std::io::{self, Read as _, Write as _};
 
 /// Largest drive: the agent makes a partition of this size for it.
 const DRIVE_BYTES_MAX: usize = 64 << 20;
-/// Largest drive as text that is fetched from a server: base64 of one that cannot be compressed, with line ends.
+/// Maximum size of a drive that is fetched as text: base64 of an incompressible drive, with line
+/// breaks.
 pub(crate) const TEXT_BYTES_MAX: usize = 96 << 20;
-/// Where an ISO 9660 file system has its mark (ECMA-119 §8.1.2).
+/// The position of the ISO 9660 signature (ECMA-119 §8.1.2).
 const ISO_MARK: std::ops::Range<usize> = 32_769..32_774;
-/// Where the boot sector of a FAT file system has its type, in FAT12 and FAT16, and in FAT32 (Microsoft, `fatgen103`).
+/// The positions of the file system type in a FAT boot sector: for FAT12 and FAT16, and for FAT32
+/// (Microsoft, `fatgen103`).
 const FAT_MARKS: [std::ops::Range<usize>; 2] = [54..57, 82..85];
-/// What cloud-init and its like look for.
+/// The volume label that cloud-init and similar tools look for.
 const LABEL: &str = "config-2";
-/// Folders that the files stand in: the first version there was, and the newest.
+/// The metadata versions, which are folder names: the first one and the newest.
 const VERSIONS: [&str; 2] = ["2012-08-10", "latest"];
-/// A config drive that was checked.
+/// A validated config drive.
 #[derive(Clone, PartialEq, Eq)]
 pub enum ConfigDrive {
-    /// The address of one. What is there is checked when it is fetched.
+    /// The URL of a drive. Its content is validated when it is fetched.
     Address(WebAddress),
-    /// The text that the agent takes: base64 of a compressed ISO 9660 file system.
+    /// The format that the agent accepts: base64 of a compressed ISO 9660 file system.
     Encoded(Bytes),
-    /// Its files.
+    /// The files from which baton builds the drive.
     Files(DriveFiles),
 }
 
-/// What stands in a drive that baton makes.
+/// The files of a drive that baton builds.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct DriveFiles {
     meta_data: Map<String, Value>,
@@ -50,7 +54,7 @@ pub struct DriveFiles {
     user_data: Option<Vec<u8>>,
 }
 
-/// Drives hold passwords and keys, so only the form is shown.
+/// Shows only the form, because drives contain passwords and keys.
 impl fmt::Debug for ConfigDrive {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -70,35 +74,35 @@ impl fmt::Debug for DriveFiles {
 /// A config drive that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigDriveError {
-    /// None of the three forms. Ironic's words.
+    /// The value has none of the three forms. The message is Ironic's.
     #[error("Invalid configdrive format: it is neither a JSON, nor a URL, nor a base64 string")]
     Form,
-    /// The address is of no use.
+    /// The URL is invalid.
     #[error("Invalid configdrive: {0}")]
     Address(&'static str),
-    /// The content is something else.
+    /// The content is not a compressed file system.
     #[error(
         "Invalid configdrive: its content is {0}, and a compressed ISO 9660 or FAT file system is needed"
     )]
     Content(&'static str),
-    /// A file of it has the wrong type.
+    /// One of the files has the wrong JSON type or an unknown name.
     #[error("Invalid configdrive: `{key}` must be {needed}")]
     File {
-        /// The key.
+        /// The key of the file.
         key: Box<str>,
-        /// What it must be.
+        /// The expected type or names.
         needed: &'static str,
     },
-    /// It does not fit. First sentence: Ironic's.
+    /// The drive is too large. The first sentence of the message is Ironic's.
     #[error("Config drive size exceeds maximum limit of 64MiB. It has {0} MiB")]
     TooLarge(usize),
 }
 
 impl ConfigDrive {
-    /// Checks `configdrive` as a user hands it in. Nobody is asked for anything.
+    /// Validates `configdrive` as a user submits it, without fetching any URL.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The value is not a usable config drive.
     pub fn read(value: &Value) -> Result<Self, ConfigDriveError> {
         match value {
             Value::String(text) if WebAddress::is_meant(text.trim()) => {
@@ -113,7 +117,8 @@ impl ConfigDrive {
             }
             Value::Object(files) => {
                 let files = DriveFiles::read(files)?;
-                // Its size does not depend on the node but for a name.
+                // Build the drive once to check its size, which depends on the node only through
+                // its name.
                 files.iso(NodeId(uuid::Uuid::nil()), None)?;
                 Ok(Self::Files(files))
             }
@@ -124,8 +129,9 @@ impl ConfigDrive {
     }
 }
 
-/// Makes the agent's text from what a server sent: the same text, or a file system with or without compression. The agent
-/// itself takes most bare file systems for base64 and writes garbage.
+/// Converts a downloaded drive to the agent's format. The download may be in that format already,
+/// or a file system with or without compression. The agent itself would mistake most uncompressed
+/// file systems for base64 and write garbage.
 pub(crate) fn encode_fetched(fetched: &Bytes) -> Result<Bytes, ConfigDriveError> {
     if fetched.starts_with(b"\x1f\x8b") {
         check(fetched)?;
@@ -138,7 +144,7 @@ pub(crate) fn encode_fetched(fetched: &Bytes) -> Result<Bytes, ConfigDriveError>
     Ok(fetched.clone())
 }
 
-/// Undoes base64, whose lines may be broken.
+/// Decodes base64, ignoring line breaks and other white space.
 fn decode(text: &[u8]) -> Option<Vec<u8>> {
     let text: Vec<u8> = text
         .iter()
@@ -148,12 +154,13 @@ fn decode(text: &[u8]) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok().filter(|bytes| !bytes.is_empty())
 }
 
-/// Whether this is a compressed file system of an allowed size.
+/// Checks that `packed` is a compressed file system of an allowed size.
 fn check(packed: &[u8]) -> Result<(), ConfigDriveError> {
     if !packed.starts_with(b"\x1f\x8b") {
         return Err(ConfigDriveError::Content("not compressed with gzip"));
     }
-    // Only the marks are kept: a request of 100 KB can unpack to the full size.
+    // Keep only the start with the signatures, because a request of 100 KB can decompress to the
+    // full size.
     let mut drive = Vec::new();
     let mut unpacked = GzDecoder::new(packed).take(DRIVE_BYTES_MAX as u64 + 1);
     let start = unpacked
@@ -177,7 +184,8 @@ fn check_size(bytes: usize) -> Result<(), ConfigDriveError> {
     Ok(())
 }
 
-/// Whether this is a file system that config drives have: Nova makes ISO 9660 or FAT ones (`config_drive_format`).
+/// Whether `drive` is an ISO 9660 or FAT file system, the two kinds that Nova makes
+/// (`config_drive_format`).
 fn is_drive(drive: &[u8]) -> bool {
     let is_boot_sector = drive.get(510..512) == Some(b"\x55\xaa");
     let mut marks = FAT_MARKS.into_iter();
@@ -229,7 +237,7 @@ impl DriveFiles {
         Ok(read)
     }
 
-    /// The file system, for a node of this id and name.
+    /// Builds the file system for a node with this ID and name.
     fn iso(&self, node: NodeId, name: Option<&str>) -> Result<Vec<u8>, ConfigDriveError> {
         let mut meta_data = self.meta_data.clone();
         meta_data
@@ -249,7 +257,7 @@ impl DriveFiles {
             .into_iter()
             .filter_map(|(name, content)| Some((name, content.clone()?.into())))
             .collect();
-        // Checked before anything is copied. Each file stands there twice.
+        // Check the size before copying anything. Each file is stored twice, once for each version.
         check_size(
             2 * present
                 .iter()
@@ -276,10 +284,11 @@ impl DriveFiles {
         Ok(drive)
     }
 
-    /// The agent's text.
+    /// Builds the drive in the agent's format.
     ///
     /// # Errors
-    /// The drive is too large, which a name of the node can only cause at the very border.
+    /// The drive is too large. Since the size was validated before, this happens only if the node's
+    /// name pushes it over the limit.
     pub fn encode(&self, node: NodeId, name: Option<&str>) -> Result<Bytes, ConfigDriveError> {
         pack(&self.iso(node, name)?)
     }
@@ -361,7 +370,7 @@ mod tests {
         let iso = files(json!({ "user_data": { "ignition": {} } }))
             .iso(NODE, None)
             .unwrap();
-        // The same holds for the other kind that Nova makes.
+        // Nova also makes FAT drives, which are accepted unchanged too.
         let mut fat = vec![0; 1 << 20];
         fat[54..62].copy_from_slice(b"FAT16   ");
         fat[510..512].copy_from_slice(b"\x55\xaa");

@@ -1,7 +1,8 @@
-//! [`DriveKeeper`]: takes config drives from users, and puts them into the object store if the operator wants that.
+//! [`DriveKeeper`]: validates users' config drives and, if configured, uploads them to the object
+//! store.
 //!
-//! The record of the node then has a signed address, as if the user had given one. So any conductor can serve the drive, and there is
-//! nothing else to remember or to clean up.
+//! The node record then holds a signed URL, as if the user had given one. Any conductor can serve
+//! the drive from it, and there is no other state to keep or clean up.
 
 use crate::background;
 use crate::config_drive::{ConfigDrive, ConfigDriveError};
@@ -22,16 +23,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// KiB of all drives that wait for the object store: more than the API reads at a time, and thousands of usual drives.
+/// Maximum total KiB of pending uploads: more than the API reads at a time, and enough for
+/// thousands of typical drives.
 const WAITING_KIB_MAX: usize = 256 << 10;
 
-/// Drives that are checked or packed at a time. Each takes a thread, and several times its size.
+/// Number of drives that are validated or compressed concurrently. Each needs a thread and several
+/// times its size in memory.
 const THREADS_MAX: usize = 2;
 
-/// No change of a record can be larger. The cluster would refuse it too, but could not say what to do.
+/// Maximum size of a change of a record. The cluster would refuse a larger one too, but without a
+/// helpful message.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
-/// See the module.
+/// Implements the `Drives` port: validates config drives and uploads them to the object store.
 pub struct DriveKeeper {
     container: Option<Container>,
     lifetime: Duration,
@@ -41,10 +45,10 @@ pub struct DriveKeeper {
 }
 
 impl DriveKeeper {
-    /// A keeper; it opens no connection yet.
+    /// Creates a keeper without opening a connection.
     ///
     /// # Errors
-    /// What an operator has to change.
+    /// A message that describes what the operator has to change.
     pub fn new(
         config: &Config,
         clock: Arc<dyn Clock>,
@@ -79,7 +83,8 @@ impl Drives for DriveKeeper {
                 return Err(reason.into());
             }
             match ConfigDrive::read(&drive) {
-                // Ironic takes every base64 text. What is in it matters to a machine that gets it, and fails its deployment.
+                // Ironic accepts any base64 text. Invalid content fails only the deployment that
+                // uses it.
                 Ok(_) | Err(ConfigDriveError::Content(_)) => Ok(()),
                 Err(error) => Err(error.to_string().into()),
             }
@@ -112,7 +117,8 @@ impl Drives for DriveKeeper {
 }
 
 fn fits_in_record(drive: &Value) -> bool {
-    // A drive that is far too large has one long text, and need not be copied to see that.
+    // A drive that is far too large consists of one long string, so check that string before
+    // serializing the whole drive.
     let text = drive.get("user_data").unwrap_or(drive).as_str();
     text.unwrap_or_default().len() <= RECORD_BYTES_MAX
         && drive.to_string().len() <= RECORD_BYTES_MAX
@@ -132,14 +138,15 @@ async fn run<T: Send + 'static>(
     done.await.map_err(|error| error.to_string().into())
 }
 
-/// Name and content of a drive in the store; `None` for an address, and for what no machine could use.
+/// Returns the object name and content for a drive, or `None` if it is a URL or is invalid.
 fn object(node: &NodeRecord, drive: &Value) -> Option<(String, Bytes)> {
     let text = match ConfigDrive::read(drive).ok()? {
         ConfigDrive::Address(_) => return None,
         ConfigDrive::Encoded(text) => text,
         ConfigDrive::Files(files) => files.encode(node.id, node.name.as_deref()).ok()?,
     };
-    // Named by its content, so that a request which is then refused does not replace the drive of a running deployment.
+    // The name contains the digest, so that a request that is later refused does not replace the
+    // drive of a running deployment.
     let digest = HEXLOWER.encode(&Sha256::digest(&text));
     Some((format!("{}-{digest}", prefix(node.id)), text))
 }
@@ -149,7 +156,8 @@ fn prefix(node: NodeId) -> String {
     format!("configdrive-{node}")
 }
 
-/// The client that fetches drives from their addresses. It also trusts the CAs of the object stores.
+/// Returns the client that downloads drives from their URLs. It also trusts the CAs of the object
+/// stores.
 pub(crate) fn client(config: &Config, options: WebOptions) -> Result<Web, String> {
     let mut roots = tls::system_authorities();
     let of_swift = config.swift_login().and_then(|login| login.cafile);
@@ -164,8 +172,8 @@ pub(crate) fn client(config: &Config, options: WebOptions) -> Result<Web, String
     Ok(Web::new(WebOptions { tls, ..options }))
 }
 
-/// Whether a drive that was stored is still there: a rebuild must not erase a disk and then miss it. Addresses of users are left
-/// alone, since they may work only once.
+/// Checks that a drive that baton uploaded still exists, so that a rebuild does not erase the disk
+/// and then fail. URLs from users are not checked, because they may work only once.
 pub(crate) async fn check_stored(
     web: &Web,
     node: NodeId,

@@ -1,4 +1,4 @@
-//! [`Flights`]: work that many ask for at once and that is done once.
+//! [`Flights`]: deduplicates concurrent tasks with the same key ("single flight").
 
 use baton_model::port::BoxFuture;
 use futures_util::FutureExt as _;
@@ -8,8 +8,8 @@ use std::sync::{Mutex, PoisonError};
 
 type Flight<T> = BoxFuture<'static, T>;
 
-/// Running work by its key. Whoever asks while it runs gets the same result, good or bad; whoever asks later begins anew.
-/// Work ends early when nobody waits for it any more.
+/// Running tasks by key. Callers that join a running task share its result, whether success or
+/// failure; a later caller starts a new task. A task is cancelled when its last caller is dropped.
 pub(crate) struct Flights<K, T: Clone>(Mutex<BTreeMap<K, WeakShared<Flight<T>>>>);
 
 impl<K, T: Clone> Default for Flights<K, T> {
@@ -19,7 +19,7 @@ impl<K, T: Clone> Default for Flights<K, T> {
 }
 
 impl<K: Ord, T: Clone> Flights<K, T> {
-    /// Joins the running work of this key, or begins it.
+    /// Joins the running task with this key, or starts one with `begin`.
     pub(crate) fn join(&self, key: K, begin: impl FnOnce() -> Flight<T>) -> Shared<Flight<T>> {
         let mut flights = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         flights.retain(|_, flight| flight.upgrade().is_some());

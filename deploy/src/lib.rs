@@ -1,8 +1,10 @@
-//! What a deployment needs besides decisions: the client of the agent in the machine, images, config drives, boot media.
+//! The I/O side of deployments: the client of the agent in the machine, images, config drives and
+//! boot media.
 //!
-//! Decides nothing: which step comes next, when a machine is given up and what its record says is `model`'s business.
-//! Every wait, answer, file and cache here has a bound. What a user wrote is never changed: what follows from it (a
-//! converted image, its checksum, the address behind a redirect) lives in values of its own.
+//! This crate makes no decisions: `model` decides which step comes next, when to give up on a
+//! machine, and what its record contains. Every wait, response, file and cache here is bounded.
+//! User input is never modified; derived data (a converted image, its checksum, the target of a
+//! redirect) is kept in separate values.
 
 pub mod agent;
 mod background;

@@ -1,4 +1,4 @@
-//! Logs of deploy agents, as files that operators of Ironic know: `<node>[_<instance>]_<time>.tar.gz`.
+//! Stores the logs of deploy agents under Ironic's file names: `<node>[_<instance>]_<time>.tar.gz`.
 
 use crate::objects::{self, Container, Trusted};
 use baton_config::Config;
@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Files that are kept. Each has 0.1 to 5 MiB.
+/// Maximum number of local files. Each has 0.1 to 5 MiB.
 const FILES_MAX: usize = 1000;
 
-/// Where they are kept.
+/// The storage for logs: a local directory, and optionally an object store.
 pub(crate) struct Logs {
     path: PathBuf,
-    /// The place in an object store, and its name.
+    /// The container in the object store, and its name.
     container: Option<(Container, PathBuf)>,
     lifetime: Duration,
     clock: Arc<dyn Clock>,
@@ -47,7 +47,8 @@ impl Logs {
         })
     }
 
-    /// Keeps one archive, and says where. What the object store does not take goes to the directory: it cannot be collected again.
+    /// Stores one archive and returns its location. If the upload to the object store fails, the
+    /// archive goes to the local directory, because it cannot be collected again.
     pub(crate) async fn save(
         &self,
         node: NodeId,
@@ -79,7 +80,7 @@ impl Logs {
     fn write(&self, name: &str, archive: &[u8]) -> io::Result<PathBuf> {
         fs::create_dir_all(&self.path)?;
         let path = self.path.join(name);
-        // They may hold what users wrote.
+        // Readable only by the owner, because logs may contain user data.
         let mut options = fs::OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
         options.open(&path)?.write_all(archive)?;

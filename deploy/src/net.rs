@@ -1,6 +1,7 @@
-//! One HTTP/1.1 request over a connection of its own.
+//! Sends one HTTP/1.1 request over a dedicated connection.
 //!
-//! Agents are asked some ten times in a deployment and image servers once per image, so no connection is kept.
+//! There is no connection pool, because a deployment makes only about ten requests to the agent and
+//! one per image to image servers.
 
 use baton_model::causes::with_causes;
 pub(crate) use baton_model::text::one_line as printable;
@@ -13,10 +14,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Where an address points.
+/// The scheme, host and port of a URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Endpoint {
-    /// Whether TLS is spoken.
+    /// Whether the scheme is `https`.
     pub(crate) tls: bool,
     /// Host name or IP address, without brackets.
     pub(crate) host: Box<str>,
@@ -47,20 +48,21 @@ impl Endpoint {
 pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
-/// An answer whose body is still to be read. Dropping it closes the connection.
+/// A response whose body has not been read yet. Dropping it closes the connection.
 pub(crate) struct HttpAnswer {
     pub(crate) response: Response<Incoming>,
     _connection: AbortOnDropHandle<()>,
 }
 
-/// Sends a request in origin form (path only, with a `Host` header) and waits for the head of the answer.
+/// Sends a request in origin form (path only, with a `Host` header) and waits for the response
+/// headers.
 pub(crate) async fn exchange(
     io: Box<dyn Duplex>,
     request: Request<Full<Bytes>>,
 ) -> Result<HttpAnswer, hyper::Error> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(io)).await?;
     let connection = AbortOnDropHandle::new(tokio::spawn(async move {
-        // The request or its body reports the same error to whoever waits for it.
+        // The caller gets the same error from the response or its body.
         drop(connection.await);
     }));
     Ok(HttpAnswer {
@@ -72,14 +74,14 @@ pub(crate) async fn exchange(
 /// Why a body could not be read.
 #[derive(Debug)]
 pub(crate) enum Unread {
-    /// It has more bytes than the reader allows.
+    /// The body exceeds the size limit.
     TooLarge,
-    /// The connection ended or made no sense.
+    /// The connection was closed, or the data was malformed.
     Broken(String),
 }
 
 impl HttpAnswer {
-    /// The whole body, if it has at most `bytes_max` bytes.
+    /// Reads the whole body, which may have at most `bytes_max` bytes.
     pub(crate) async fn read(self, bytes_max: usize) -> Result<Bytes, Unread> {
         let body = Limited::new(self.response.into_body(), bytes_max);
         match body.collect().await {
@@ -97,7 +99,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
-/// A text as one part of a path or query.
+/// Percent-encodes `text` as one component of a path or query.
 pub(crate) fn escape(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }

@@ -1,4 +1,4 @@
-//! What signed URLs have in common: those of Swift and S3, and those for agents.
+//! The signature function of signed URLs: those of Swift and S3, and those for agents.
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;

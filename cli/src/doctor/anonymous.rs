@@ -1,11 +1,11 @@
-//! Takes out of Redfish resources what names a machine, its place in the network or its users. The same value gets the same
-//! substitute everywhere, so that what belonged together still does.
+//! Redacts the values in Redfish resources that identify a machine, its network addresses or its
+//! users. Equal values get the same substitute everywhere, so that references stay consistent.
 
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Parts of the names of properties that hold such a value, in lower case, and what it is replaced with.
+/// Lower-case substrings of the names of sensitive properties, each with the kind of its value.
 const NAMES: [(&str, Kind); 26] = [
     ("password", Kind::Word),
     ("passphrase", Kind::Word),
@@ -35,7 +35,7 @@ const NAMES: [(&str, Kind); 26] = [
     ("nameserver", Kind::Address),
 ];
 
-/// What such a property can also say. These words stand everywhere, and are no names.
+/// Generic values that a sensitive property can also have. They identify nothing and are kept.
 const STATES: [&str; 8] = [
     "Disabled",
     "Enabled",
@@ -47,7 +47,7 @@ const STATES: [&str; 8] = [
     "DHCPv4",
 ];
 
-/// Shorter values are no names, and would be found in the middle of words.
+/// Shorter values are not treated as identifiers, because they would match inside other words.
 const LENGTH_MIN: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,32 +55,33 @@ enum Kind {
     Word,
     Uuid,
     Mac,
-    /// Dell's service tag; the article numbers of others say nothing about a single machine.
+    /// Dell's service tag. The SKUs of other vendors do not identify a single machine.
     Tag,
-    /// Of a network; those of memory and buses stay.
+    /// An IP address. Memory and bus addresses are kept.
     Address,
 }
 
 impl Kind {
-    /// What a property of this name holds, if that has to go. Vendors put more around the words: `NIC.1.MacAddress`.
+    /// Returns the kind of value if the property `name` is sensitive. Matches substrings, because
+    /// vendors add prefixes and suffixes: `NIC.1.MacAddress`.
     fn of(name: &str) -> Option<Self> {
         let name = name.to_lowercase();
         let found = NAMES.iter().find(|(part, _)| name.contains(part));
-        // What stands after `@` describes a property.
+        // A name with `@` is an annotation of a property.
         found.map(|(_, kind)| *kind).filter(|_| !name.contains('@'))
     }
 }
 
-/// What is replaced, and by what.
+/// The sensitive values and their substitutes.
 #[derive(Debug, Default)]
 pub(super) struct Disguise {
     substitutes: BTreeMap<String, String>,
-    /// What is replaced, the longest first: one value may be a part of another.
+    /// The keys of `substitutes`, longest first, because one value may contain another.
     longest_first: Vec<String>,
 }
 
 impl Disguise {
-    /// Knows what has to go from these resources.
+    /// Collects the sensitive values of these resources.
     pub(super) fn of<'a>(resources: impl Iterator<Item = &'a Value>) -> Self {
         let mut all = Self::default();
         for resource in resources {
@@ -141,7 +142,7 @@ impl Disguise {
         self.substitutes.insert(text.to_owned(), substitute);
     }
 
-    /// A text without what has to go.
+    /// Returns `text` with the sensitive values replaced.
     pub(super) fn text(&self, text: &str) -> String {
         if let Some(substitute) = self.substitutes.get(text) {
             return substitute.clone();
@@ -155,7 +156,7 @@ impl Disguise {
         text
     }
 
-    /// Replaces all of it in a resource.
+    /// Replaces all sensitive values in `resource`.
     pub(super) fn put_on(&self, resource: &mut Value) {
         self.put_on_property("", resource);
     }
@@ -185,7 +186,8 @@ impl Disguise {
     }
 }
 
-/// Whether a value is looked for in other properties too. One without a digit may be a common word.
+/// Whether a value is also replaced inside other properties. A value without a digit is not,
+/// because it may be a common word.
 fn is_found_elsewhere(text: &str) -> bool {
     text.len() >= LENGTH_MIN && text.contains(|c: char| c.is_ascii_digit())
 }

@@ -1,4 +1,5 @@
-//! Whether one machine can be managed and deployed: its BMC, what it boots, and where that comes from.
+//! Checks whether one machine can be managed and deployed: its BMC, its interfaces and its boot
+//! files.
 
 use super::Found;
 use crate::status::word;
@@ -12,11 +13,11 @@ use hyper::{Method, Uri};
 use serde_json::Value;
 use std::path::Path;
 
-/// Interfaces that a machine needs whatever is done with it.
+/// Interfaces that every node needs.
 const ALWAYS: [&str; 2] = ["power", "management"];
 
-/// All checks of a node, one after another. They ask its BMC, and the servers that its machine boots from. `config`: that of a
-/// conductor, if it is known.
+/// Runs all checks of a node in sequence. They contact its BMC and the servers of its boot files.
+/// `config` is the configuration of a conductor, if available.
 pub(super) async fn examine(
     operator: &Operator,
     config: Option<&Config>,
@@ -61,7 +62,7 @@ pub(super) async fn examine(
     ];
     for (key, default) in defaults {
         let own = node["driver_info"][key].as_str();
-        // Whether one is missing, the conductor has told with the boot interface.
+        // A missing file setting was already reported by the validation of the boot interface.
         if let Some(url) = own.or_else(|| default?.as_deref()) {
             found.push(fetch(key, url).await);
         }
@@ -76,7 +77,7 @@ pub(super) async fn examine(
     Ok(found)
 }
 
-/// Asks the BMC how the machine boots: that needs the way to it, the login, and an answer.
+/// Reads the boot device from the BMC, which tests the network path, the login and a request.
 async fn bmc(operator: &Operator, path: &str, node: &Value) -> Found {
     let info = &node["driver_info"];
     let address = ["ipmi_address", "redfish_address"].map(|key| info[key].as_str());
@@ -104,7 +105,7 @@ async fn bmc(operator: &Operator, path: &str, node: &Value) -> Found {
     }
 }
 
-/// Whether there is a file at this address, as seen from this computer.
+/// Checks that the file at `url` can be reached from this host.
 pub(crate) async fn fetch(what: &str, url: &str) -> Found {
     if let Some(id) = glance_id(url) {
         return Ok(format!("{what} {id}: in Glance; not checked"));

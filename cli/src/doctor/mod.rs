@@ -1,7 +1,7 @@
-//! `baton doctor`: whether this computer is ready to run a conductor, or a machine to be managed and deployed; and if not, what
-//! is wrong and what to do.
+//! `baton doctor`: checks whether this host is ready to run a conductor, or a machine is ready to
+//! be managed and deployed. Reports each problem with its remedy.
 //!
-//! It changes nothing, except for a file in the data directory that it removes again.
+//! The command changes nothing, except for a temporary file in the data directory.
 
 mod anonymous;
 mod machine;
@@ -32,39 +32,41 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-/// What a check tells: all is well, or what is wrong and what to do.
+/// The message of a check: `Ok` describes what passed, `Err` the problem and its remedy.
 type Found = Result<String, String>;
 
-/// How a line begins that tells of something wrong.
+/// Prefix of the line of a failed check.
 const WRONG: &str = "WRONG";
 
-/// A certificate that ends sooner is reported: time to renew it without haste.
+/// A certificate that expires within this time is reported, which leaves enough time to renew it.
 const RENEW_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
 
 /// The log and the snapshots of 100,000 nodes need less than half of this.
 const FREE_BYTES_MIN: u64 = 2 << 30;
 
-/// Each change waits until two conductors have written it to disk.
+/// Maximum duration of a synchronous write. Each change waits until two conductors have written it
+/// to disk.
 const WRITE_MAX: Duration = Duration::from_millis(20);
 
-/// Writes that are measured; the middle one counts.
+/// Number of measured writes. The median is used.
 const WRITES: usize = 15;
 
-/// How long a connection may take to be made.
+/// Timeout for opening a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 
-/// Tells what all checks of this computer have found.
+/// Checks this host and prints the results.
 ///
 /// # Errors
-/// Something is wrong.
+/// A check failed.
 pub(super) async fn run(config: &Config, tell: &dyn Fn(&str)) -> Result<(), ClientError> {
     report(&lines(config).await, tell)
 }
 
-/// Tells what all checks of these nodes have found. `config`: that of a conductor, if it is known.
+/// Checks these nodes and prints the results. `config` is the configuration of a conductor, if
+/// available.
 ///
 /// # Errors
-/// Something is wrong, or the conductor does not answer.
+/// A check failed, or the conductor does not respond.
 pub(super) async fn examine_nodes(
     operator: &Operator,
     config: Option<&Config>,
@@ -102,7 +104,7 @@ fn report(lines: &[String], tell: &dyn Fn(&str)) -> Result<(), ClientError> {
     }
 }
 
-/// What to know of the configuration, and what all checks have found.
+/// Returns the warnings about the configuration and the results of all checks of this host.
 pub(super) async fn lines(config: &Config) -> Vec<String> {
     let notes = config.warnings().into_iter();
     let notes = notes.map(|warning| format!("note   {warning}"));
@@ -111,7 +113,7 @@ pub(super) async fn lines(config: &Config) -> Vec<String> {
         .collect()
 }
 
-/// All checks, one after another.
+/// Runs all checks of this host in sequence.
 async fn examine(config: &Config) -> Vec<Found> {
     let mut found = certificates_of(config);
     found.extend(files(config));
@@ -131,7 +133,8 @@ async fn examine(config: &Config) -> Vec<Found> {
     found
 }
 
-// --- Certificates ---------------------------------------------------------------------------------
+// ---
+// Certificates ---------------------------------------------------------------------------------
 
 fn certificates_of(config: &Config) -> Vec<Found> {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
@@ -159,7 +162,8 @@ fn certificates_of(config: &Config) -> Vec<Found> {
     found
 }
 
-/// Whether the key fits, the certificate is valid for two more weeks and, if an authority is named, this one has issued it for `host`.
+/// Checks that the key matches, that the certificate is valid for two more weeks and, if `ca` is
+/// given, that this CA issued it for `host`.
 fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result<(), String> {
     let in_words = |error: CertificateError| with_causes(&error);
     let chain = certificates(cert).map_err(in_words)?;
@@ -177,7 +181,8 @@ fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result
     let name = ServerName::try_from(host)
         .map_err(|_| format!("`[DEFAULT] host` = {host} cannot be the name in a certificate"))?;
     let (own, between) = chain.split_first().ok_or("the file is empty")?;
-    // What a client finds wrong with it at this time. The time is looked at before the issuer.
+    // Returns the fault that a client would find at time `at`. The validity period is checked
+    // before the issuer.
     let verified = |at: Duration| {
         let at = UnixTime::since_unix_epoch(at);
         match verifier.verify_server_cert(own, between, &name, &[], at) {
@@ -209,7 +214,7 @@ fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result
     }
 }
 
-/// Whom a client trusts: this authority, or else the certificate itself.
+/// Returns a verifier that trusts `ca`, or else the certificate itself.
 fn verifier(
     chain: &[CertificateDer<'static>],
     ca: Option<&Path>,
@@ -226,7 +231,8 @@ fn verifier(
     verifier.map_err(|error| error.to_string())
 }
 
-// --- Files and disk -------------------------------------------------------------------------------
+// --- Files and
+// disk -------------------------------------------------------------------------------
 
 fn files(config: &Config) -> Vec<Found> {
     let mut found = Vec::new();
@@ -258,7 +264,8 @@ fn files(config: &Config) -> Vec<Found> {
     found
 }
 
-/// Files that root can read and baton's user, to whom the data directory belongs, cannot.
+/// When run as root, reports the files that baton's user (the owner of the data directory) cannot
+/// read.
 fn secrets_of_others(config: &Config) -> Vec<Found> {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
     let users = Some(&config.default.http_basic_auth_user_file);
@@ -304,10 +311,11 @@ fn may_read(file: &Metadata, user: u32, group: u32) -> bool {
     user == 0 || file.mode() & bit != 0
 }
 
-/// Whether the data directory can be written, how much room is there, and how long a change takes to be on disk.
+/// Checks that the data directory is writable, has enough free space, and completes synchronous
+/// writes fast enough.
 fn disk(data: &Path) -> Found {
     let name = data.display();
-    // It is created with the first start.
+    // The directory is created at the first start, so use its nearest existing ancestor.
     let whole = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let there = whole.ancestors().find(|path| path.is_dir()).unwrap_or(data);
     let trouble = |error: io::Error| {
@@ -352,9 +360,10 @@ fn write_time(directory: &Path) -> io::Result<Duration> {
     Ok(times[WRITES / 2])
 }
 
-// --- Network --------------------------------------------------------------------------------------
+// ---
+// Network --------------------------------------------------------------------------------------
 
-/// Whether baton can listen where it should, or does so already.
+/// Checks that each configured listen address is free, or is used by the running conductor.
 fn listeners(config: &Config, is_running: bool) -> Vec<Found> {
     let api = SocketAddr::new(config.api.host_ip, config.api.port);
     let all = [
@@ -427,7 +436,8 @@ fn address_in(url: &str) -> Option<String> {
     ))
 }
 
-/// `must_run`: otherwise it is enough that the computer is there, as in a cluster whose conductors are started one after another.
+/// Checks that `address` accepts a TCP connection. Unless `must_run` is set, a refused connection
+/// passes too, because the conductors of a cluster are started one after another.
 async fn reach(who: &str, address: &str, must_run: bool) -> Found {
     let why = match timeout(CONNECT_LIMIT, TcpStream::connect(address)).await {
         Ok(Ok(_)) => return Ok(format!("{who} at {address}")),
@@ -447,7 +457,7 @@ mod tests {
     use super::*;
     use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
-    /// Writes a certificate that is valid from 2020 until this year, and its key.
+    /// Writes a certificate that is valid from 2020 to the year `until`, and its key.
     fn issue(dir: &Path, name: &str, until: i32) -> (PathBuf, PathBuf) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec!["c1".to_owned()]).unwrap();

@@ -1,5 +1,6 @@
-//! `baton doctor NODE --record FOLDER`: all that a BMC says over Redfish, for whoever wants to find out why baton does not get on with
-//! it. The folder has the form of DMTF's mockups, which other tools serve too.
+//! `baton doctor NODE --record FOLDER`: saves the Redfish resources of a BMC, for debugging
+//! incompatibilities with baton. The folder has the layout of DMTF's mockups, which other tools can
+//! serve too.
 
 use super::anonymous::Disguise;
 use crate::{ClientError, Operator};
@@ -10,16 +11,17 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Where a BMC begins.
+/// The Redfish service root.
 const ROOT: &str = "/redfish/v1";
 
-/// Most resources that are read. The largest of some fifty recorded machines has 1,100; each takes a request.
+/// Maximum number of resources to read, with one request each. The largest of about fifty recorded
+/// machines has 1,100.
 const RESOURCES_MAX: usize = 4000;
 
-/// Requests that fail one after another before the BMC counts as gone.
+/// Number of consecutive failed requests after which the recording stops.
 const FAILURES_MAX: usize = 5;
 
-/// What is long, says nothing about the machine, or is about its users.
+/// Paths that are skipped because they are large, unrelated to the hardware, or about users.
 const LEFT_OUT: [&str; 9] = [
     "/AccountService/",
     "/Certificates/",
@@ -32,10 +34,10 @@ const LEFT_OUT: [&str; 9] = [
     "/TaskService/Tasks/",
 ];
 
-/// Reads everything and writes it to a new folder; says what is there.
+/// Reads the resources, writes them to a new folder, and returns a summary.
 ///
 /// # Errors
-/// The folder is there already or cannot be written, or the BMC does not answer.
+/// The folder already exists or cannot be written, or the BMC does not respond.
 pub(crate) async fn record(
     operator: &Operator,
     node: &str,
@@ -113,7 +115,8 @@ fn links(value: &Value, follow: &mut dyn FnMut(&str)) {
     }
 }
 
-/// Whether a path is read, and can be a folder: what a BMC calls its resources must not lead out of it.
+/// Whether `path` should be recorded and is safe as a folder name. A path from the BMC must not
+/// escape the folder of the recording.
 fn is_wanted(path: &str) -> bool {
     let Some(rest) = path.strip_prefix(ROOT) else {
         return false;
@@ -130,7 +133,7 @@ fn is_wanted(path: &str) -> bool {
         && !LEFT_OUT.iter().any(|part| rest.contains(part))
 }
 
-/// The folder of a resource, in that of the recording.
+/// Returns the folder of a resource, relative to the folder of the recording.
 fn place(path: &str) -> PathBuf {
     path.split('/').filter(|name| !name.is_empty()).collect()
 }

@@ -1,4 +1,5 @@
-//! A node of Ironic as baton is to have it: hardware types and interfaces that are named after a maker become the general ones.
+//! Converts a node of Ironic for baton. Vendor-specific hardware types and interfaces become the
+//! generic ones.
 
 use super::picked;
 use crate::list;
@@ -7,7 +8,7 @@ use baton_model::hardware::{Slot, general_interface, general_type};
 use baton_model::mask::MASK;
 use serde_json::{Map, Value};
 
-/// The network interfaces with which somebody changes the switch ports of a machine.
+/// The network interfaces that reconfigure the switch ports of a machine.
 pub(super) const SWITCHED: [&str; 2] = ["neutron", "ironic-networking"];
 
 /// Fields of a node that an operator or user has set, beside its interfaces.
@@ -34,10 +35,11 @@ const NODE: &[&str] = &[
     "disable_power_off",
 ];
 
-/// What makers called the way to their BMCs, all of which speak Redfish too.
+/// Prefixes of the vendor-specific keys in `driver_info`. The BMCs of all these vendors also
+/// support Redfish.
 const OF_MAKERS: [&str; 3] = ["drac", "ilo", "irmc"];
 
-/// What baton gets, and what there is to say about it.
+/// The converted node, with notes for the operator about what was changed.
 #[derive(Debug)]
 pub(super) struct Draft {
     pub(super) node: Map<String, Value>,
@@ -45,7 +47,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    /// `secrets`: the `driver_info` with its passwords, if it is known.
+    /// Converts `node`. `secrets` is its `driver_info` with unmasked passwords, if available.
     pub(super) fn of(node: &Value, secrets: Option<&Value>) -> Result<Self, String> {
         let state = node["provision_state"].as_str().unwrap_or_default();
         if !["enroll", "manageable", "available", "active"].contains(&state) {
@@ -78,7 +80,8 @@ impl Draft {
         self.node["driver"].as_str().unwrap_or_default()
     }
 
-    /// The interfaces of `node`, as far as baton has them enabled. `known`: what it says of the driver.
+    /// Copies the interfaces of `node` that baton has enabled, and adds a note for each other one.
+    /// `driver` is baton's description of the hardware type.
     pub(super) fn compose(&mut self, node: &Value, known: &Value) {
         for slot in Slot::ALL {
             let key = format!("{}_interface", slot.as_str());
@@ -102,7 +105,7 @@ impl Draft {
     }
 }
 
-/// Whether the machine would still boot with the volume targets that Ironic has `told`.
+/// Checks that the machine would still boot with the volume targets in Ironic's `response`.
 pub(super) fn check_volumes(node: &Value, told: &Value) -> Result<(), &'static str> {
     let is_hidden = |target: &Value| {
         let properties = &target["properties"];
@@ -116,7 +119,8 @@ pub(super) fn check_volumes(node: &Value, told: &Value) -> Result<(), &'static s
     Ok(())
 }
 
-/// The hardware type of baton for the machines of this one. `info` gets the keys that it reads.
+/// Returns baton's hardware type for Ironic's type `named`, and renames the vendor's keys in `info`
+/// to those of Redfish.
 fn general_driver(named: &str, info: &mut Map<String, Value>) -> Result<&'static str, String> {
     let general = general_type(named);
     let general = general.ok_or_else(|| format!("baton has no hardware type `{named}`"))?;

@@ -1,7 +1,9 @@
-//! `baton import`: moves nodes from a running Ironic, so that never two of them command one BMC.
+//! `baton import`: moves nodes from a running Ironic, so that baton and Ironic never control the
+//! same BMC at the same time.
 //!
-//! Ironic lets go of a node that is in maintenance. Then baton gets its records, logs in to the BMC, and brings the node into the
-//! state that it had, without cleaning the machine or restarting it. If that fails, Ironic has the node back.
+//! The node is first put into maintenance in Ironic, which stops managing it. baton then gets its
+//! records, logs in to the BMC, and brings the node to its previous state without cleaning or
+//! restarting the machine. If that fails, the node is returned to Ironic.
 
 mod draft;
 mod records;
@@ -22,19 +24,22 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What Ironic says about nodes that were moved.
+/// The `maintenance_reason` in Ironic of a node that was moved.
 const REASON: &str = "moved to baton";
-/// What it says while they are moved; then comes the reason of a maintenance that they were in.
+/// The `maintenance_reason` in Ironic during a move. If the node was already in maintenance,
+/// `BEFORE` and the previous reason follow.
 const BEGUN: &str = "being moved to baton";
 const BEFORE: &str = "; before: ";
-/// How long a node may take to leave its present state: BMCs that do not respond are asked several times.
+/// Timeout for a node to reach a stable state. It allows for retries of requests to unresponsive
+/// BMCs.
 const LIMIT: Duration = Duration::from_secs(300);
-/// How long a locked node is waited for. Ironic's power sync holds the lock for up to a minute if the BMC is slow.
+/// How long to wait for a locked node. Ironic's power sync holds the lock for up to a minute if the
+/// BMC is slow.
 const LOCK_WAIT: Duration = Duration::from_secs(90);
-/// How often the remaining time is told.
+/// Interval between reports of the remaining time.
 const PROGRESS_EVERY: Duration = Duration::from_secs(30);
 
-/// The fields of `document` with these names that have a value.
+/// Returns those fields of `document` that are listed in `keys` and are not null.
 fn picked(document: &Value, keys: &[&str]) -> Map<String, Value> {
     let found = keys.iter().filter_map(|key| {
         let value = document.get(*key).filter(|value| !value.is_null())?;
@@ -43,7 +48,8 @@ fn picked(document: &Value, keys: &[&str]) -> Map<String, Value> {
     found.collect()
 }
 
-/// Passwords by node: lines with a UUID and its `driver_info`, as a database client prints them.
+/// Reads the unmasked `driver_info` of each node. Each line has a UUID, a tab and JSON, as a
+/// database client prints them.
 pub(super) fn secrets(file: &Path) -> Result<BTreeMap<String, Value>, ClientError> {
     let text = std::fs::read_to_string(file);
     let what = format!("could not read {}", file.display());
@@ -63,7 +69,7 @@ pub(super) fn secrets(file: &Path) -> Result<BTreeMap<String, Value>, ClientErro
     text.lines().enumerate().map(line).collect()
 }
 
-/// Which Ironic, and who asks it.
+/// The address of Ironic and the credentials for it.
 #[derive(Debug, clap::Args)]
 pub struct IronicArgs {
     /// URL of Ironic's API, such as `http://ironic:6385`.
@@ -87,42 +93,44 @@ fn secret(text: &str) -> Result<Secret<String>, Infallible> {
     Ok(Secret::new(text.to_owned()))
 }
 
-/// How operators call a node.
+/// Returns the name of the node, or else its UUID.
 fn name(node: &Value) -> &str {
     let name = node["name"].as_str().or_else(|| node["uuid"].as_str());
     name.unwrap_or_default()
 }
 
-/// The maintenance that somebody has set, as a request that sets it again. That of a fault ends by itself.
+/// Returns the request body that restores a maintenance set by an operator. Returns `None` for a
+/// maintenance caused by a fault, which ends automatically.
 fn maintenance(node: &Value) -> Option<Value> {
     let by_hand = node["maintenance"] == true && node["fault"].is_null();
     let reason = node["maintenance_reason"].as_str().unwrap_or_default();
     by_hand.then(|| json!({"reason": reason}))
 }
 
-/// The maintenance that a node was in when its move began; `None` if none is under way. Whoever finds one, it was interrupted.
+/// Detects an interrupted move. Returns `None` if there is none, or else the maintenance that the
+/// node was in before the move, if any.
 fn begun(node: &Value) -> Option<Option<Value>> {
     let rest = node["maintenance_reason"].as_str()?.strip_prefix(BEGUN)?;
     let reason = rest.strip_prefix(BEFORE);
     Some(reason.map(|reason| json!({"reason": reason})))
 }
 
-/// Both sides of a move.
+/// The clients and options of an import.
 pub(super) struct Move<'a> {
     pub(super) ironic: Operator,
     pub(super) baton: Operator,
     /// `driver_info` with its passwords, by UUID.
     pub(super) secrets: BTreeMap<String, Value>,
-    /// Nodes that are moved at the same time.
+    /// Number of nodes that are moved concurrently.
     pub(super) at_once: usize,
-    /// Nothing is asked.
+    /// Skip the confirmation prompt.
     pub(super) is_sure: bool,
     pub(super) tell: &'a dyn Fn(&str),
     pub(super) warn: &'a dyn Fn(&str),
 }
 
 impl Operator {
-    /// An Ironic.
+    /// Creates a client of Ironic's API.
     pub(super) fn of_ironic(ironic: &IronicArgs) -> Result<Self, ClientError> {
         let base = ironic.address.trim_end_matches('/');
         if !base.starts_with("http://") && !base.starts_with("https://") {
@@ -152,7 +160,8 @@ impl Operator {
         })
     }
 
-    /// The work of an interrupted move may still hold a lock.
+    /// Enables retries while a node is locked, because the work of an interrupted move may still
+    /// hold the lock.
     pub(super) const fn waiting_for_locks(mut self) -> Self {
         self.lock_wait = LOCK_WAIT;
         self
@@ -165,7 +174,7 @@ impl Operator {
         self.until(&format!("/v1/nodes/{node}"), LIMIT, rests).await
     }
 
-    /// Asks for a provision state, and waits for it.
+    /// Requests the provision action `verb`, and waits until the node is in `state`.
     async fn bring(&self, node: &str, verb: &str, state: &str) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{node}/states/provision");
         self.ask(Method::PUT, &path, Some(json!({"target": verb})))
@@ -178,7 +187,8 @@ impl Operator {
         Err(ClientError::new(error))
     }
 
-    /// Whether there is such a record. Only the API itself can deny it: no answer says nothing.
+    /// Whether the record exists. Only a 404 with an error body of the API counts as "no"; any
+    /// other failure is an error.
     async fn has(&self, collection: &str, ident: &str) -> Result<bool, ClientError> {
         let path = format!("/v1/{collection}/{ident}");
         let answered = self.client.send(Method::GET, &path, None).await;
@@ -192,7 +202,7 @@ impl Operator {
         }
     }
 
-    /// Sets a node to maintenance, or ends it.
+    /// Puts a node into maintenance, or ends the maintenance if `body` is `None`.
     async fn maintain(&self, node: &str, body: Option<Value>) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{node}/maintenance");
         let method = if body.is_some() {
@@ -205,7 +215,7 @@ impl Operator {
 }
 
 impl Move<'_> {
-    /// All nodes of Ironic, or those that are named.
+    /// Returns the nodes of Ironic that are named in `wanted`, or all if it is empty.
     async fn nodes(&self, wanted: &[String]) -> Result<Vec<Value>, ClientError> {
         let mut all: Vec<Value> = Vec::new();
         let mut path = "/v1/nodes/detail".to_owned();
@@ -228,7 +238,7 @@ impl Move<'_> {
         Ok(all)
     }
 
-    /// The node as baton is to have it, or why it cannot be moved now.
+    /// Converts the node for baton, or returns the reason why it cannot be moved now.
     async fn draft(&self, node: &Value) -> Result<Draft, ClientError> {
         let text = |key: &str| node[key].as_str().unwrap_or_default();
         let mut draft =
@@ -250,7 +260,8 @@ impl Move<'_> {
         Ok(draft)
     }
 
-    /// What a move would do. The BMC has to accept the login of baton, and what the machine boots should be there.
+    /// Dry run for one node. Fails unless the BMC accepts baton's login, and adds a note for each
+    /// missing boot file.
     async fn preview(&self, node: &Value) -> Result<Draft, ClientError> {
         let mut draft = self.draft(node).await?;
         let info = draft.node["driver_info"].clone();
@@ -263,7 +274,7 @@ impl Move<'_> {
                 draft.notes.extend(fetch(key, url).await.err());
             }
         }
-        // Only one conductor has tried it.
+        // The login was tested from one conductor only.
         let file = info["redfish_verify_ca"]
             .as_str()
             .filter(|text| text.starts_with('/'));
@@ -273,7 +284,7 @@ impl Move<'_> {
         Ok(draft)
     }
 
-    /// Says what a move would do, or does it.
+    /// Moves the nodes or, with `is_trial`, only reports what a move would do.
     pub(super) async fn run(&self, wanted: &[String], is_trial: bool) -> Result<(), ClientError> {
         let nodes = self.nodes(wanted).await?;
         let missing = self.missing_networks().await?;
@@ -315,7 +326,7 @@ impl Move<'_> {
         self.all(&nodes, each, done).await
     }
 
-    /// The network interfaces that change switch ports, and that nodes may not have here.
+    /// Returns the network interfaces that reconfigure switch ports and are not enabled in baton.
     async fn missing_networks(&self) -> Result<Vec<&'static str>, ClientError> {
         let drivers = self.baton.get("/v1/drivers?detail=true").await?;
         let is_missing = |name: &&str| {
@@ -326,8 +337,8 @@ impl Move<'_> {
         Ok(draft::SWITCHED.into_iter().filter(is_missing).collect())
     }
 
-    /// Does something to all nodes, some at a time, and tells what came of each. `done`: what is said of those where it
-    /// succeeded, and of the others.
+    /// Runs `each` for all nodes with limited concurrency, and prints each result. `done` has the
+    /// summary texts for the nodes that succeeded and for those that failed.
     async fn all(
         &self,
         nodes: &[Value],
@@ -371,7 +382,7 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// The node in baton, if it still is as Ironic had it when it was moved.
+    /// Returns baton's node if its provision state and instance are still those recorded in Ironic.
     async fn unchanged(&self, node: &Value) -> Result<Value, ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
         if !self.baton.has("nodes", uuid).await? {
@@ -401,7 +412,7 @@ impl Move<'_> {
         self.take(&node).await
     }
 
-    /// Moves one node, or leaves it where it was.
+    /// Moves one node. On failure, returns the node to Ironic.
     async fn take(&self, node: &Value) -> Result<Vec<String>, ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
         let was = maintenance(node);
@@ -414,7 +425,8 @@ impl Move<'_> {
         let begun = json!({"reason": begun});
         self.ironic.maintain(uuid, Some(begun)).await?;
         let taken = async {
-            // As it is now that Ironic has finished: it may have been deployed since the list was read.
+            // Read the node again once it is idle: it may have been deployed since the list was
+            // read.
             let node = self.ironic.until_it_rests(uuid).await?;
             let draft = self.draft(&node).await?;
             self.create(&node, draft.node).await?;
@@ -443,7 +455,8 @@ impl Move<'_> {
         }
     }
 
-    /// Gives a node back: baton forgets it, and Ironic manages it again, or leaves it in its maintenance.
+    /// Deletes the node in baton. In Ironic, ends the maintenance or restores the previous one,
+    /// `was`.
     async fn back(&self, uuid: &str, was: Option<Value>) -> Result<(), ClientError> {
         if self.baton.has("nodes", uuid).await? {
             let reason = json!({"reason": "moved to Ironic"});
@@ -454,7 +467,7 @@ impl Move<'_> {
         self.ironic.maintain(uuid, was).await
     }
 
-    /// Gives all nodes back that were moved, or those that are named.
+    /// Returns the moved nodes that are named in `wanted` to Ironic, or all if it is empty.
     pub(super) async fn undo(&self, wanted: &[String]) -> Result<(), ClientError> {
         let mut nodes = self.nodes(wanted).await?;
         nodes.retain(|node| node["maintenance_reason"] == REASON || begun(node).is_some());
@@ -473,24 +486,26 @@ impl Move<'_> {
             return self.back(uuid, was).await;
         }
         let mut was = None;
-        // Ironic must not take a machine for free on which baton has deployed something.
+        // Ironic must not consider a machine free on which baton has deployed an instance.
         if self.baton.has("nodes", uuid).await? {
             let here = self.unchanged(node).await?;
             self.tell_power(uuid, &here, node).await?;
-            // Somebody may have his hands in it.
+            // Keep the maintenance: a technician may be working on the machine.
             was = maintenance(&here);
         }
         self.back(uuid, was).await
     }
 
-    /// Ironic's power sync would switch a machine back to what it has recorded. Asked for the state that the machine has, Ironic
-    /// records it and sends no command.
+    /// Updates Ironic's recorded power state, which its power sync would otherwise restore. When
+    /// Ironic gets a request for the state that the machine already has, it records the state and
+    /// sends no command.
     async fn tell_power(&self, uuid: &str, here: &Value, there: &Value) -> Result<(), ClientError> {
         let (state, recorded) = (&here["power_state"], &there["power_state"]);
         if state == recorded || state.is_null() || recorded.is_null() {
             return Ok(());
         }
-        // In maintenance nobody reads the machine, so the request might switch it.
+        // In maintenance, baton's record of the power state may be stale, so the request might
+        // switch the machine.
         if here["maintenance"] == false {
             let (path, body) = (
                 format!("/v1/nodes/{uuid}/states/power"),
@@ -513,7 +528,7 @@ impl Move<'_> {
             let found = self.ironic.get(&format!("/v1/chassis/{chassis}")).await?;
             let draft = picked(&found, &["uuid", "description", "extra"]);
             let made = self.baton.post("/v1/chassis", draft.into()).await;
-            // Another node of the chassis may have been quicker.
+            // The concurrent move of another node may have created the chassis.
             if !self.baton.has("chassis", chassis).await? {
                 made?;
             }
@@ -522,7 +537,8 @@ impl Move<'_> {
         self.create_parts(node).await
     }
 
-    /// Brings the new node into the state that it had. Nothing is done to its machine but a look at it.
+    /// Brings the new node to the provision state that it had in Ironic. The machine is only read,
+    /// never changed.
     async fn bring(&self, node: &Value) -> Result<(), ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
         let state = node["provision_state"].as_str().unwrap_or_default();
@@ -538,7 +554,7 @@ impl Move<'_> {
         match state {
             "active" => self.baton.bring(uuid, "adopt", "active").await?,
             "available" => {
-                // It was cleaned when it became available.
+                // Ironic already cleaned the machine when the node became available.
                 set("automated_clean", &Value::Bool(false)).await?;
                 self.baton.bring(uuid, "provide", "available").await?;
                 set("automated_clean", &node["automated_clean"]).await?;

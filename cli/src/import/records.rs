@@ -1,11 +1,12 @@
-//! What comes along with nodes: their ports, port groups, VIFs, volumes and allocations, and the records that belong to no node.
+//! Imports the records that belong to nodes (ports, port groups, VIFs, volumes and allocations) and
+//! the records that belong to no node.
 
 use super::{Move, name, picked};
 use crate::{ClientError, list};
 use hyper::Method;
 use serde_json::{Value, json};
 
-/// What belongs to a node: the collection, and the fields that somebody has set.
+/// The collections whose records belong to a node, each with the user-settable fields.
 const PARTS: [(&str, &[&str]); 4] = [
     (
         "portgroups",
@@ -53,7 +54,8 @@ const PARTS: [(&str, &[&str]); 4] = [
     ),
 ];
 
-/// What belongs to no node: the collection, a word for one, and the fields that somebody has set.
+/// The collections whose records belong to no node, each with a name for messages and the
+/// user-settable fields.
 const SHARED: [(&str, &str, &[&str]); 3] = [
     (
         "deploy_templates",
@@ -90,11 +92,12 @@ const SHARED: [(&str, &str, &[&str]); 3] = [
 ];
 
 impl Move<'_> {
-    /// Copies the shared records that baton does not have. One that it refuses is told, and keeps no node from moving.
+    /// Copies the shared records that baton lacks. A refused record causes a warning and does not
+    /// stop the import of nodes.
     pub(super) async fn share(&self, is_trial: bool) -> Result<(), ClientError> {
         for (collection, word, keys) in SHARED {
             let path = format!("/v1/{collection}?detail=true");
-            // An older Ironic does not know them all.
+            // An older Ironic lacks some of these collections.
             let Ok(found) = self.ironic.get(&path).await else {
                 continue;
             };
@@ -130,7 +133,8 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// Creates what belongs to a node that baton has just got.
+    /// Copies the ports, port groups, volumes, VIFs and traits of a node that was just created in
+    /// baton.
     pub(super) async fn create_parts(&self, node: &Value) -> Result<(), ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
         let mut vifs = Vec::new();
@@ -159,7 +163,7 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// Creates the allocation by which somebody got the node, now that it has its instance.
+    /// Copies the allocation of the node. The node must already have its instance.
     pub(super) async fn allocate(&self, node: &Value) -> Result<(), ClientError> {
         let Some(allocation) = node["allocation_uuid"].as_str() else {
             return Ok(());

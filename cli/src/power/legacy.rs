@@ -8,11 +8,11 @@ use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How long one machine may take; large servers need minutes for a restart.
+/// Timeout for one machine. Large servers need minutes for a restart.
 const LIMIT: Duration = Duration::from_secs(900);
 
 impl Operator {
-    /// Switches one machine, and waits until it is as wanted.
+    /// Switches one machine, and waits until it has the target power state.
     async fn switch(&self, name: &str, action: PowerAction) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{name}/states");
         let request = action.request();

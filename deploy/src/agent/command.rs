@@ -1,6 +1,7 @@
-//! What the agent can be told: one variant per command that a deployment, a cleaning or a rescue needs.
+//! The commands for the agent that deployment, cleaning and rescue need.
 //!
-//! Names and parameters are those of ironic-python-agent's extensions (`ironic_python_agent/extensions/*.py`).
+//! Names and parameters are those of ironic-python-agent's extensions
+//! (`ironic_python_agent/extensions/*.py`).
 
 use crate::image::Layout;
 use baton_model::json::Json;
@@ -9,38 +10,41 @@ use baton_model::secret::Secret;
 use serde_json::{Map, Value, json};
 use std::fmt;
 
-/// The machine as its agent is told of it. The agent works from this: root device hints, protected disks and the options of
-/// an erasure are read here. Secrets must be masked already.
+/// The node and ports as they are sent to the agent, which reads root device hints, protected disks
+/// and erase options from them. Secrets must already be masked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeDocument {
     /// The node, as the API shows it.
     pub node: Json,
-    /// Its ports.
+    /// The ports of the node.
     pub ports: Vec<Json>,
 }
 
-/// A command. What it does to a machine is said where it could surprise.
+/// A command for the agent. Surprising effects on the machine are documented on the variants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// Lists the steps that the agent's hardware managers offer.
     GetSteps {
-        /// Which list.
+        /// The flow whose steps are listed.
         kind: Flow,
-        /// The machine.
+        /// The node and its ports.
         document: NodeDocument,
     },
-    /// Starts a step. The answer is `RUNNING`; the list of commands tells how it ended.
+    /// Starts a step. The response is `RUNNING`; the result appears later in the agent's list of
+    /// commands.
     ExecuteStep {
-        /// Which list it is from.
+        /// The flow that the step belongs to.
         kind: Flow,
-        /// `interface`, `step`, `args` and whatever else the list said.
+        /// The step as the agent listed it: `interface`, `step`, `args` and any other fields.
         step: Json,
-        /// `hardware_manager_version` of the list. If the agent has others now, it refuses the step.
+        /// `hardware_manager_version` from the list of steps. The agent refuses the step if its
+        /// hardware managers have changed since.
         version: Json,
-        /// The machine.
+        /// The node and its ports.
         document: NodeDocument,
     },
-    /// Makes the written disk bootable; for UEFI this creates the boot entries. Runs on after the answer.
+    /// Makes the written disk bootable; for UEFI this creates the boot entries. Runs
+    /// asynchronously.
     InstallBootloader {
         /// File system or disk identifier of the root.
         root_uuid: Box<str>,
@@ -51,7 +55,7 @@ pub enum Command {
         /// `bios` or `uefi`.
         target_boot_mode: Box<str>,
     },
-    /// Asks for the identifiers of what was written.
+    /// Returns the identifiers of the written disk or partitions.
     GetPartitionUuids,
     /// Flushes the disks.
     Sync,
@@ -59,25 +63,26 @@ pub enum Command {
     PowerOff,
     /// Reboots the machine.
     Reboot,
-    /// Ends the agent's API and takes its network down, for machines whose power must stay on.
+    /// Stops the agent's API and takes its network down, for machines whose power must stay on.
     Lockdown,
     /// Sets the password of the user `rescue` and ends the agent's API.
     FinalizeRescue {
         /// The crypt(3) hash. The clear text stays in the conductor.
         hashed_password: Secret<Box<str>>,
     },
-    /// Asks what the machine is made of.
+    /// Returns the hardware inventory.
     GetHardwareInfo,
-    /// Asks for the ramdisk's logs.
+    /// Returns the logs of the ramdisk.
     CollectSystemLogs,
 }
 
 impl Command {
-    /// What makes a partition image bootable, from the answer to [`Self::GetPartitionUuids`]; `None` if the agent has written a whole
-    /// disk.
+    /// Builds the command that makes a partition image bootable from the response to
+    /// [`Self::GetPartitionUuids`]. Returns `None` if the agent has written a whole disk.
     ///
     /// # Errors
-    /// The root partition has no UUID. With an empty one, the agent would run the programs of any partition that lacks a label.
+    /// The root partition has no UUID. Given an empty UUID, the agent would run the programs of any
+    /// partition that lacks a label.
     pub fn boot_partitions(
         uuids: &Map<String, Value>,
         mode: BootMode,
@@ -94,7 +99,7 @@ impl Command {
         }))
     }
 
-    /// The name that goes over the wire.
+    /// Returns the name of the command in the agent's API.
     #[must_use]
     pub fn name(&self) -> Box<str> {
         match self {
@@ -104,7 +109,7 @@ impl Command {
             Self::GetPartitionUuids => "standby.get_partition_uuids".into(),
             Self::Sync => "standby.sync".into(),
             Self::PowerOff => "standby.power_off".into(),
-            // The name is from a time when this was thought to start the image.
+            // Despite its name, this command only reboots.
             Self::Reboot => "standby.run_image".into(),
             Self::Lockdown => "system.lockdown".into(),
             Self::FinalizeRescue { .. } => "rescue.finalize_rescue".into(),
@@ -155,7 +160,7 @@ impl Command {
         }
     }
 
-    /// Whether the agent holds its answer back until the command is done.
+    /// Whether the agent responds only after the command has finished.
     pub(super) const fn waits(&self) -> bool {
         match self {
             Self::GetSteps { .. }
@@ -172,7 +177,7 @@ impl Command {
         }
     }
 
-    /// Whether a second run does no harm, so that the command may be sent again when the first answer was lost.
+    /// Whether the command is idempotent, so that it may be retried when the response was lost.
     pub(super) const fn is_repeatable(&self) -> bool {
         match self {
             Self::ExecuteStep { .. } | Self::InstallBootloader { .. } | Self::Reboot => false,
@@ -202,17 +207,18 @@ impl fmt::Display for Command {
 
 /// The arguments of the step `deploy.write_image` for an image that this conductor serves.
 ///
-/// The agent gets the config drive as an address: it repeats the step's arguments in every list of commands, and a drive of
-/// 64 MiB would come back with each.
+/// The config drive is passed as a URL, because the agent repeats the step's arguments in every
+/// list of commands, and a drive can have 64 MiB.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteImage {
     /// Names the image in the agent's messages and, if it is not streamed, its file in `/tmp`.
     pub id: Box<str>,
-    /// Where the agent fetches it.
+    /// The URL from which the agent downloads the image.
     pub url: Box<str>,
     /// `raw` is streamed to the disk; `qcow2` is kept in the machine's memory first.
     pub disk_format: &'static str,
-    /// SHA-256 of what the agent receives, after `Content-Encoding` is undone. Lower case: the agent compares text.
+    /// SHA-256 of the image after `Content-Encoding` is decoded. Must be lower case, because the
+    /// agent compares strings.
     pub sha256: Box<str>,
     /// Where the agent fetches the config drive.
     pub config_drive: Option<Box<str>>,

@@ -1,7 +1,9 @@
-//! The client of ironic-python-agent, which runs in a machine while it is deployed, cleaned, inspected or rescued.
+//! The client of ironic-python-agent, which runs in a machine while it is deployed, cleaned,
+//! inspected or rescued.
 //!
-//! One call is one command; how often to ask and what a failure means for the machine is decided elsewhere. A command that
-//! must not run twice is never sent again once it may have arrived: the agent's own list of commands tells whether it did.
+//! Each call sends one command. The caller decides how often to poll and what a failure means for
+//! the machine. A command that is not idempotent is never retried once it may have arrived; the
+//! agent's list of commands shows whether it did.
 
 mod command;
 mod error;
@@ -29,28 +31,30 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Largest answer, except for logs. A list of commands repeats the arguments of each step; lists of real deployments have 10 KB.
+/// Maximum size of a response, except for logs. A list of commands repeats the arguments of each
+/// step; lists of real deployments have 10 KB.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
-/// Largest answer that holds logs. An archive of a ramdisk's whole journal has 0.1 to 5 MiB.
+/// Maximum size of a response with logs. An archive of a ramdisk's whole journal has 0.1 to 5 MiB.
 const LOGS_BYTES_MAX: usize = 64 << 20;
-/// Time for a TCP connection with its handshake. It takes milliseconds; three lost packets cost 7 s.
+/// Timeout for the TCP connection and the TLS handshake. They normally take milliseconds; three
+/// lost packets cost 7 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause before another attempt: an agent whose API is just starting answers a second later.
+/// Delay before a retry. An agent whose API is just starting responds a second later.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Characters of the agent's words in an error.
+/// Maximum number of characters of the agent's message in an error.
 const WORDS_MAX: usize = 500;
 
-/// How patient the client is.
+/// Timeout and retry settings of the client.
 #[derive(Clone, Copy, Debug)]
 pub struct AgentOptions {
-    /// `[agent]command_timeout`: time for one request with its answer.
+    /// `[agent]command_timeout`: timeout for one request and its response.
     pub command_timeout: Duration,
-    /// `[agent]max_command_attempts`: how often a request is sent, at most.
+    /// `[agent]max_command_attempts`: maximum number of attempts for a request.
     pub attempts_max: u32,
 }
 
 impl Default for AgentOptions {
-    /// Ironic's.
+    /// Returns Ironic's defaults.
     fn default() -> Self {
         Self {
             command_timeout: Duration::from_secs(60),
@@ -62,39 +66,39 @@ impl Default for AgentOptions {
 /// An agent, as its lookup and heartbeats described it.
 #[derive(Clone, Debug)]
 pub struct Agent {
-    /// The machine that it runs in.
+    /// The node in whose machine the agent runs.
     pub node: NodeId,
     /// `callback_url` of its heartbeat.
     pub url: Box<str>,
     /// `agent_verify_ca` of its heartbeat: the certificate, in PEM.
     pub certificate: Option<Box<str>>,
-    /// What it knows us by.
+    /// The agent token, which authenticates baton to the agent.
     pub token: Secret<Box<str>>,
 }
 
-/// Talks to agents. Holds no connection and no state of any machine.
+/// Sends requests to agents. Holds no connection and no state of any machine.
 #[derive(Clone, Debug)]
 pub struct AgentClient {
     options: AgentOptions,
     provider: Arc<CryptoProvider>,
 }
 
-/// Why an attempt brought no answer.
+/// Why one attempt failed.
 enum Miss {
-    /// The request did not leave.
+    /// The request was not sent.
     Unsent(String),
-    /// The agent may have read it.
+    /// The agent may have received the request.
     Lost(String),
-    /// Another attempt would end the same way.
+    /// A retry would fail in the same way.
     Final(AgentTrouble),
 }
 
-/// What the attempts of one call have in common.
+/// A request to an agent, shared by all attempts of one call.
 struct AgentRequest<'a> {
     agent: &'a Agent,
     attempted: &'a str,
     method: Method,
-    /// With the token in it.
+    /// Path and query, including the token.
     path: String,
     body: Bytes,
     repeatable: bool,
@@ -102,7 +106,7 @@ struct AgentRequest<'a> {
 }
 
 impl AgentClient {
-    /// A client.
+    /// Creates a client.
     #[must_use]
     pub fn new(options: AgentOptions) -> Self {
         Self {
@@ -111,10 +115,12 @@ impl AgentClient {
         }
     }
 
-    /// Has the agent carry out a command. A command that fails is an answer too: see [`CommandState::Failed`].
+    /// Sends a command to the agent. A command that fails in the agent still returns `Ok`: see
+    /// [`CommandState::Failed`].
     ///
     /// # Errors
-    /// There is no answer, or the command was not started. Ends within the attempts that the options allow.
+    /// No response arrived within the attempts that the options allow, or the command was not
+    /// started.
     pub async fn run(&self, agent: &Agent, command: &Command) -> Result<CommandReport, AgentError> {
         let attempted = command.to_string();
         let body = json!({ "name": command.name(), "params": command.params() });
@@ -138,7 +144,7 @@ impl AgentClient {
         let report = CommandReport::read(&answer)
             .map_err(|reason| call.error(AgentTrouble::Garbled(reason.into())))?;
         match &report.state {
-            // Agents before 9.0 answer 200 when they are busy.
+            // Agents before 9.0 respond with 200 when they are busy.
             CommandState::Failed(failure) if means_busy(&failure.to_string()) => {
                 Err(call.error(AgentTrouble::Busy(failure.to_string().into())))
             }
@@ -149,10 +155,11 @@ impl AgentClient {
         }
     }
 
-    /// All commands since the agent was started, the newest last. An empty list means that it was just started.
+    /// Returns all commands since the agent was started, the newest last. An empty list means that
+    /// it was just started.
     ///
     /// # Errors
-    /// There is no answer.
+    /// No usable response arrived.
     pub async fn commands(&self, agent: &Agent) -> Result<Vec<CommandReport>, AgentError> {
         let token = net::escape(agent.token.expose());
         let call = AgentRequest {
@@ -229,7 +236,7 @@ impl AgentClient {
             let tcp = TcpStream::connect(address)
                 .await
                 .map_err(|error| Miss::Unsent(error.to_string()))?;
-            // Without this the body may wait for the head to be confirmed.
+            // Otherwise Nagle's algorithm may delay the body until the headers are acknowledged.
             drop(tcp.set_nodelay(true));
             if !endpoint.tls {
                 return Ok(Box::new(tcp) as Box<dyn Duplex>);
@@ -243,7 +250,8 @@ impl AgentClient {
             match connector.connect(name.to_owned(), tcp).await {
                 Ok(tls) => Ok(Box::new(tls) as Box<dyn Duplex>),
                 Err(error) if tls::is_stranger(&error) => Err(Miss::Final(AgentTrouble::Stranger)),
-                // A broken connection may be an agent that is just starting; anything else stays as it is.
+                // A broken connection is retried, because the agent may be just starting. TLS
+                // errors are permanent.
                 Err(error)
                     if error
                         .get_ref()
@@ -279,7 +287,7 @@ impl AgentClient {
     }
 }
 
-/// What an answer means.
+/// Reads the response and returns its JSON body, or the error that it stands for.
 async fn read(answer: HttpAnswer, call: &AgentRequest<'_>) -> Result<Value, Miss> {
     let status = answer.response.status();
     let garbled = |reason: String| Miss::Final(AgentTrouble::Garbled(reason.into()));
@@ -293,7 +301,7 @@ async fn read(answer: HttpAnswer, call: &AgentRequest<'_>) -> Result<Value, Miss
     let Ok(text) = std::str::from_utf8(&body) else {
         return Err(garbled("it is no text".to_owned()));
     };
-    // A virtual medium's token stands in the kernel command line, which the agent may quote.
+    // With virtual media, the token is in the kernel command line, which the agent may quote.
     let token: &str = call.agent.token.expose();
     let value: Result<Value, _> = if !token.is_empty() && text.contains(token) {
         parse_bounded(text.replace(token, "***").as_bytes())

@@ -1,4 +1,4 @@
-//! What the agent says about a command: running, done or failed, and the results that baton reads.
+//! The agent's report on a command: running, succeeded or failed, and the results that baton reads.
 
 use crate::net::printable;
 use base64::Engine as _;
@@ -8,22 +8,22 @@ use baton_model::machine::{AgentSteps, Flow, Inventory};
 use serde_json::{Map, Value};
 use std::fmt;
 
-/// Characters of a message or its details that are kept: the agent appends the output of failed programs, and a node's
-/// `last_error` shows 4096.
+/// Maximum number of characters kept of a message or its details. The agent appends the output of
+/// failed programs, and a node's `last_error` holds 4096 characters.
 const WORDS_MAX: usize = 2000;
 
-/// A command as the agent remembers it. It forgets all of them when it is started anew.
+/// An entry of the agent's list of commands. The list is lost when the agent restarts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommandReport {
     /// The agent's id of this run.
     pub id: Box<str>,
     /// The name without its extension: `execute_deploy_step`.
     pub name: Box<str>,
-    /// How far it is.
+    /// The status and result of the command.
     pub state: CommandState,
 }
 
-/// How far a command is.
+/// The status of a command.
 #[derive(Clone, PartialEq)]
 pub enum CommandState {
     /// Still running.
@@ -32,18 +32,19 @@ pub enum CommandState {
     Succeeded(Value),
     /// It failed, for the reason given.
     Failed(CommandFailure),
-    /// The step was not run, since the agent's hardware managers are not those that listed it: list the steps again.
+    /// The step was not run, because the agent's hardware managers have changed since they listed
+    /// it. List the steps again.
     VersionMismatch,
 }
 
-/// Why a command failed, in the agent's words.
+/// The error that the agent reports for a failed command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandFailure {
     /// The class of the error: `ImageChecksumError`.
     pub kind: Box<str>,
-    /// Its general message.
+    /// The general message of the error class.
     pub message: Box<str>,
-    /// What happened this time.
+    /// The details of this occurrence.
     pub details: Box<str>,
 }
 
@@ -57,7 +58,7 @@ impl fmt::Display for CommandFailure {
     }
 }
 
-/// Results may hold logs and what users wrote, so only their presence is shown.
+/// Omits results, because they may contain logs and user data.
 impl fmt::Debug for CommandState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -114,16 +115,17 @@ impl CommandReport {
         }
     }
 
-    /// The step that this was a run of. The agent tells it with the result only, so it is `None` for running and failed
-    /// ones; the agent runs one command at a time, so those are the newest.
+    /// Returns the step that this command executed. The agent reports it only with the result, so
+    /// it is `None` for a running or failed command. Such a command is the newest, because the
+    /// agent runs one at a time.
     #[must_use]
     pub fn step(&self, kind: Flow) -> Option<Json> {
         let step = self.result()?.get(format!("{}_step", kind.as_str()))?;
         step.as_object().map(Json::from_map)
     }
 
-    /// The steps of a `get_…_steps`. Steps of all hardware managers are in one list: the agent has already dropped those
-    /// that a better manager replaces.
+    /// Returns the steps of a `get_…_steps` result, from all hardware managers in one list. The
+    /// agent has already dropped the steps that a more specific manager overrides.
     #[must_use]
     pub fn steps(&self, kind: Flow) -> Option<AgentSteps> {
         let result = self.result()?;
@@ -143,8 +145,9 @@ impl CommandReport {
         Some(AgentSteps { steps, version })
     }
 
-    /// The identifiers of `get_partition_uuids`, such as `root uuid` and `efi system partition uuid`, and the `partitions` that the
-    /// agent has made; empty ones are left out.
+    /// The identifiers of `get_partition_uuids`, such as `root uuid` and
+    /// `efi system partition uuid`, and the `partitions` that the agent has made; empty ones are
+    /// left out.
     #[must_use]
     pub fn partition_uuids(&self) -> Option<Map<String, Value>> {
         let mut uuids = self.result()?.as_object()?.clone();
@@ -152,7 +155,7 @@ impl CommandReport {
         Some(uuids)
     }
 
-    /// The answer to `get_hardware_info`.
+    /// Parses the result of `get_hardware_info`.
     #[must_use]
     pub fn inventory(&self) -> Option<Inventory> {
         Inventory::from_agent(self.result()?)

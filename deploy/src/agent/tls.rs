@@ -1,7 +1,8 @@
-//! TLS towards an agent: 1.3, and exactly the certificate that its heartbeat brought.
+//! TLS for connections to an agent: version 1.3 only, pinned to the certificate from its heartbeat.
 //!
-//! The agent makes that certificate when it starts. Its dates come from the clock of a machine that was just switched on and
-//! mean nothing, and neither does a name in it; equality to the byte says all there is to know.
+//! The agent generates that certificate when it starts. Its dates come from the unreliable clock of
+//! a freshly booted machine, and its name is meaningless, so the only check is a byte-for-byte
+//! comparison.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
@@ -13,7 +14,7 @@ use rustls::{
 };
 use std::sync::Arc;
 
-/// The client side for one agent; `None` if `pem` holds no certificate.
+/// Returns the client configuration for one agent, or `None` if `pem` contains no certificate.
 pub(super) fn config(provider: &Arc<CryptoProvider>, pem: &str) -> Option<ClientConfig> {
     let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
     let verifier = Pinned {
@@ -29,7 +30,7 @@ pub(super) fn config(provider: &Arc<CryptoProvider>, pem: &str) -> Option<Client
     Some(config)
 }
 
-/// Whether a handshake ended because the certificate is another one.
+/// Whether a handshake failed because the certificate differs from the pinned one.
 pub(super) fn is_stranger(error: &std::io::Error) -> bool {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
     matches!(

@@ -1,7 +1,7 @@
 //! A FAT file system with a few small files: the EFI system partition of a boot medium.
 //!
-//! Source: Microsoft's FAT specification 1.03. FAT16 with one sector per cluster, names in capitals as 8.3; firmware and GRUB
-//! compare names without regard to case.
+//! Source: Microsoft's FAT specification 1.03. FAT16 with one sector per cluster, names in capitals
+//! as 8.3; firmware and GRUB compare names without regard to case.
 
 #![expect(
     clippy::cast_possible_truncation,
@@ -15,7 +15,7 @@ const CLUSTERS_MAX: usize = 65_524;
 /// Entries of the root folder, which has a fixed size: one sector.
 const ROOT_ENTRIES: usize = SECTOR / ENTRY;
 const ENTRY: usize = 32;
-/// Marks of the table: the kind of medium, and the end of a chain.
+/// Special values in the allocation table: the media descriptor and the end of a chain.
 const MEDIUM: u16 = 0xfff8;
 const END: u16 = 0xffff;
 
@@ -28,7 +28,7 @@ pub(super) enum Entry<'a> {
 struct Writer {
     /// The clusters, from number 2 on.
     data: Vec<u8>,
-    /// The table, by cluster.
+    /// The allocation table: the next cluster for each cluster.
     chains: Vec<u16>,
 }
 
@@ -80,7 +80,7 @@ pub(super) fn write(root: &[Entry<'_>]) -> Option<Vec<u8>> {
 }
 
 impl Writer {
-    /// Stores bytes in new clusters and gives the first one; 0 for nothing.
+    /// Stores `bytes` in new clusters and returns the first cluster, or 0 if `bytes` is empty.
     fn store(&mut self, bytes: &[u8]) -> Option<u16> {
         let first = u16::try_from(self.chains.len()).ok()?;
         let clusters = bytes.len().div_ceil(SECTOR);
@@ -98,7 +98,8 @@ impl Writer {
         Some(first)
     }
 
-    /// The entries of a folder. One that is not the root has its own cluster, so that its children can name it.
+    /// Returns the directory entries of a folder. `own` is the folder's cluster, which its
+    /// subfolders refer to as `..`; the root has none.
     fn folder(&mut self, entries: &[Entry<'_>], own: Option<u16>, parent: u16) -> Option<Vec<u8>> {
         let mut records = Vec::new();
         if let Some(own) = own {
@@ -117,7 +118,7 @@ impl Writer {
                     )
                 }
                 Entry::Folder(name, entries) => {
-                    // One cluster has room for 14 entries beside the two dots.
+                    // One cluster holds 14 entries besides `.` and `..`.
                     let first = self.store(&[0; SECTOR])?;
                     let children = self.folder(entries, Some(first), own.unwrap_or(0))?;
                     let start = (usize::from(first) - 2) * SECTOR;
@@ -133,7 +134,7 @@ impl Writer {
     }
 }
 
-/// A name as an entry has it; `None` if it is too long.
+/// Converts a name to the padded 8.3 form; `None` if it is too long.
 fn short(name: &str) -> Option<[u8; 11]> {
     let (stem, ending) = name.split_once('.').unwrap_or((name, ""));
     let (mut short, fits) = ([b' '; 11], stem.len() <= 8);
@@ -151,7 +152,7 @@ fn record(name: [u8; 11], attributes: u8, cluster: u16, bytes: u32) -> [u8; ENTR
     let mut record = [0; ENTRY];
     record[..11].copy_from_slice(&name);
     record[11] = attributes;
-    // 1980-01-01, the first day there is: files must not depend on the time of their making.
+    // 1980-01-01, the earliest FAT date. A fixed date keeps the image reproducible.
     record[18..20].copy_from_slice(&0x21_u16.to_le_bytes());
     record[24..26].copy_from_slice(&0x21_u16.to_le_bytes());
     record[26..28].copy_from_slice(&cluster.to_le_bytes());

@@ -1,12 +1,15 @@
-//! iPXE scripts: the one that every machine gets from DHCP, and the one that tells a machine what to boot.
+//! iPXE scripts: the first one, which DHCP names for every machine, and those that boot a specific
+//! machine.
 //!
-//! Addresses in them are relative, so the conductor that gave the first script gives the rest, whatever it is called.
+//! Their URLs are relative, so all files come from the conductor that served the first script,
+//! whatever its address.
 
 use super::parameters::{Parameters, Way};
 use baton_model::object::volume::Iscsi;
 
-/// The first script, the same for all machines; DHCP names it. It tells us every network card, since a node's port may be
-/// another one than that which booted. What iPXE does not know it leaves empty.
+/// The first script, which DHCP names for all machines. It sends the MAC address of every network
+/// card, because a node's port may not be the card that booted. iPXE leaves the addresses of absent
+/// cards empty.
 pub(crate) const FIRST: &str = "\
 #!ipxe
 set tries:int32 0
@@ -23,7 +26,8 @@ sleep 10
 reboot
 ";
 
-/// For a machine that has nothing to boot from the network: the firmware goes on with its next boot device.
+/// The script for a machine that has nothing to boot from the network. The firmware continues with
+/// its next boot device.
 pub(crate) const NOTHING: &str = "\
 #!ipxe
 echo Nothing to boot from the network for this machine; going on with the next boot device
@@ -56,9 +60,9 @@ reboot
     ))
 }
 
-/// A command line that iPXE passes on whole. It looks for the words that end a command before it expands
-/// settings, and one that does not exist expands to nothing (its `core/exec.c` and `core/settings.c`).
-/// Settings such as `${mac}` keep working.
+/// Escapes a kernel command line so that iPXE passes it on unchanged. iPXE looks for command
+/// separators before it expands settings, and an undefined setting expands to nothing (its
+/// `core/exec.c` and `core/settings.c`). Settings such as `${mac}` keep working.
 fn escaped(line: &str) -> String {
     let words = line.split(' ').map(|word| {
         if matches!(word, ";" | "&&" | "||") || word.starts_with('#') {
@@ -70,7 +74,8 @@ fn escaped(line: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Gives a setting its value byte by byte, so that no character means anything to iPXE.
+/// Returns the command that sets `name` to `value` in hex, so that iPXE interprets none of its
+/// characters.
 fn set(name: &str, value: &str) -> String {
     let bytes: Vec<_> = value.bytes().map(|byte| format!("{byte:02x}")).collect();
     if bytes.is_empty() {
@@ -80,10 +85,11 @@ fn set(name: &str, value: &str) -> String {
     }
 }
 
-/// The script that boots the first of these volumes. The system finds all of them in the firmware's table (iBFT).
+/// The script that boots the first of these volumes. The system finds all of them in the firmware's
+/// table (iBFT).
 pub(crate) fn volume_script(initiator: &str, volumes: &[Iscsi]) -> String {
     let mut script = format!("#!ipxe\n{}", set("initiator-iqn", initiator));
-    // The numbers that a BIOS has for disks.
+    // BIOS drive numbers of hard disks.
     for (drive, volume) in (0x80..=0xff_u8).zip(volumes) {
         let login = volume.login.as_ref().map(|login| login.expose().clone());
         let (user, password) = login.unwrap_or_default();
@@ -94,7 +100,8 @@ pub(crate) fn volume_script(initiator: &str, volumes: &[Iscsi]) -> String {
             volume.paths.join(" ")
         );
     }
-    // Never the next boot device: the local disk is not the instance's.
+    // Reboot instead of trying the next boot device: the local disk does not belong to the
+    // instance.
     script
         + "sanboot --drive 0x80 ||\n:failed\necho Could not boot from the volume; rebooting\nsleep 10\nreboot\n"
 }

@@ -1,7 +1,8 @@
-//! The programs that start a kernel from a CD: ISOLINUX for BIOS, GRUB for UEFI.
+//! The boot loaders of a CD: ISOLINUX for BIOS, GRUB for UEFI.
 //!
-//! Both are files of the system, taken from the operator's paths or from where distributions install them. The EFI system
-//! partition is made here from a GRUB (with shim before it, if there is one), or is an image that the operator made for Ironic.
+//! Both are read from the host, from the configured paths or from where distributions install them.
+//! The EFI system partition is either built here from GRUB (and shim, if available), or is an image
+//! that the operator made for Ironic.
 
 use super::fat::{self, Entry};
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// Largest loader; GRUB with all its modules has 4 MiB.
 const LOADER_BYTES_MAX: u64 = 64 << 20;
 
-/// ISOLINUX with the module that it cannot do without: Debian and SUSE, Fedora, Arch.
+/// Paths of ISOLINUX and its required module on Debian and SUSE, Fedora, and Arch.
 const ISOLINUX: &[(&str, &str)] = &[
     (
         "/usr/lib/ISOLINUX/isolinux.bin",
@@ -27,8 +28,8 @@ const ISOLINUX: &[(&str, &str)] = &[
     ),
 ];
 
-/// GRUBs that look for their configuration on a CD, each with the shim that may start it under Secure Boot: Debian and
-/// Ubuntu signed, Fedora and its relatives, Debian unsigned.
+/// Paths of GRUB builds that read their configuration from a CD, each with its shim for Secure
+/// Boot: Debian and Ubuntu signed, Fedora and its derivatives, Debian unsigned.
 const GRUB: &[(&str, Option<&str>)] = &[
     (
         "/usr/lib/grub/x86_64-efi-signed/gcdx64.efi.signed",
@@ -57,11 +58,12 @@ const GRUB: &[(&str, Option<&str>)] = &[
     ("/usr/lib/grub/x86_64-efi/monolithic/gcdx64.efi", None),
 ];
 
-/// For a GRUB that reads the configuration beside itself: go on with the one on the CD.
+/// Configuration for a GRUB that reads the file next to its binary. It loads the real configuration
+/// from the CD.
 const GO_ON: &str =
     "search --no-floppy --file --set=root /boot/grub/baton.cfg\nconfigfile /boot/grub/baton.cfg\n";
 
-/// Where the operator keeps loaders; `None` looks in the usual places.
+/// The configured paths of boot loaders. For `None`, the paths of the distributions are searched.
 #[derive(Clone, Debug, Default)]
 pub struct LoaderPaths {
     /// `isolinux.bin`, with `ldlinux.c32` beside it.
@@ -84,10 +86,10 @@ pub(super) struct Isolinux {
 }
 
 impl Loaders {
-    /// Reads the loaders. Machines boot virtual media in the modes that there is a loader for.
+    /// Reads the loaders. Virtual media can boot only in the modes for which a loader is found.
     ///
     /// # Errors
-    /// A file that the operator named cannot be used.
+    /// A configured file cannot be used.
     pub fn read(paths: &LoaderPaths) -> Result<Self, String> {
         let isolinux = match &paths.isolinux {
             Some(path) => Some(isolinux(path, &path.with_file_name("ldlinux.c32"))?),
@@ -111,7 +113,7 @@ impl Loaders {
         self.isolinux.is_some()
     }
 
-    /// Whether machines in UEFI mode can.
+    /// Whether machines in UEFI mode can boot a medium.
     #[must_use]
     pub const fn boots_uefi(&self) -> bool {
         self.esp.is_some()
@@ -125,13 +127,13 @@ fn isolinux(loader: &Path, module: &Path) -> Result<Isolinux, String> {
     })
 }
 
-/// A system partition with this GRUB.
+/// Builds an EFI system partition with this GRUB.
 fn esp(grub: &str, shim: Option<&str>) -> Option<Bytes> {
     let grub = read(Path::new(grub)).ok()?;
     let shim = shim.and_then(|shim| read(Path::new(shim)).ok());
     let go_on = Entry::File("GRUB.CFG", GO_ON.as_bytes());
     let files = match &shim {
-        // Firmware starts shim, and shim starts what is called so.
+        // The firmware starts shim, and shim starts the file named `GRUBX64.EFI`.
         Some(shim) => vec![
             Entry::File("BOOTX64.EFI", shim),
             Entry::File("GRUBX64.EFI", &grub),

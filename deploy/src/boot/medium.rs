@@ -1,7 +1,7 @@
 //! The boot medium: an ISO image with kernel, ramdisk and loaders for both firmware modes.
 //!
-//! Kernel and ramdisk stay in the store and are read from there; the rest is made in memory, the same on every conductor. So
-//! a BMC that goes on reading from another conductor gets the rest of the same medium.
+//! Kernel and ramdisk are read from the store. The rest is built in memory and is identical on
+//! every conductor, so a BMC can continue reading the medium from another conductor.
 
 use super::loaders::Loaders;
 use super::parameters::{Parameters, Way};
@@ -11,22 +11,24 @@ use std::sync::Arc;
 
 /// The label that the agent looks for (`ironic_python_agent/utils.py`, `copy_config_from_vmedia`).
 const LABEL: &str = "VMEDIA_BOOT_ISO";
-/// The label of a medium that tells the ramdisk about its network. Glean and cloud-init look for it, and the agent does too (Ironic
-/// `images.py`, `_label`).
+/// The label of a medium that contains network data for the ramdisk. Glean, cloud-init and the
+/// agent look for it (Ironic `images.py`, `_label`).
 const CONFIG_LABEL: &str = "config-2";
 const NETWORK_DATA: &str = "openstack/latest/network_data.json";
 const ISOLINUX: &str = "isolinux/isolinux.bin";
 const ESP: &str = "boot/grub/efiboot.img";
-/// Where GRUBs look for their configuration: distributions' own, those in system partitions made for Ironic, and ours.
+/// The configuration paths of the GRUBs of distributions, of system partitions made for Ironic, and
+/// of baton's own system partition.
 const GRUB_CONFIGS: [&str; 3] = [
     "boot/grub/grub.cfg",
     "EFI/BOOT/grub.cfg",
     "boot/grub/baton.cfg",
 ];
-/// Empty sectors at the end, as mkisofs writes them: drives read ahead, and some fail at the last sector.
+/// Empty sectors at the end, as mkisofs writes them: drives read ahead, and some fail at the last
+/// sector.
 const PADDING: u32 = 150;
 
-/// Lays out a medium. The error is fit for a message.
+/// Lays out a medium. The error is a message for the user.
 pub(super) fn build(
     loaders: &Loaders,
     kernel: Arc<Stored>,
@@ -71,7 +73,7 @@ pub(super) fn build(
         for path in GRUB_CONFIGS {
             add(path, config.clone().into_bytes().into());
         }
-        // Debian's GRUB knows a CD by this file.
+        // Debian's GRUB identifies the CD by this file.
         add(".disk/info", b"baton\n".to_vec().into());
     }
     add("vmlinuz", Content::Stored(kernel));
@@ -88,7 +90,7 @@ pub(super) fn build(
     iso.build()
 }
 
-/// A command line as GRUB's shell must be given it.
+/// Escapes a kernel command line for GRUB's shell.
 fn escaped(line: &str) -> String {
     let mut escaped = String::with_capacity(line.len());
     for c in line.chars() {

@@ -1,7 +1,7 @@
-//! What machines boot: the ramdisk with the agent, as a virtual CD or over iPXE.
+//! Boot files for the ramdisk with the agent, served as a virtual CD or over iPXE.
 //!
-//! Kernel and ramdisk are fetched once per conductor and version, whatever number of machines boots them, and are never
-//! copied: a medium refers to them.
+//! Each version of a kernel or ramdisk is downloaded once per conductor, however many machines boot
+//! it. Media refer to the stored files and do not copy them.
 
 mod fat;
 mod ipxe;
@@ -29,9 +29,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Largest kernel or ramdisk. Ramdisks have 70 to 600 MiB; a machine must hold them in memory twice.
+/// Largest kernel or ramdisk. Ramdisks have 70 to 600 MiB; a machine must hold them in memory
+/// twice.
 const FILE_BYTES_MAX: u64 = 2 << 30;
-/// Bytes that are moved at a time.
+/// Size of the copy buffer.
 const STEP_BYTES: usize = 256 << 10;
 
 /// A kernel or ramdisk, as `driver_info` or the configuration names it.
@@ -54,18 +55,18 @@ pub struct RamdiskFiles {
     pub ramdisk: BootFile,
 }
 
-/// What cannot be booted.
+/// A failure to prepare boot files.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BootError {
     /// A kernel or ramdisk cannot be fetched.
     #[error(transparent)]
     Web(#[from] WebError),
-    /// Or not read or stored here.
+    /// A kernel or ramdisk cannot be read or stored on this conductor.
     #[error("{file}: {reason}")]
     File {
-        /// The file, as its user wrote it.
+        /// The name of the file, as the user wrote it.
         file: Box<str>,
-        /// What is wrong.
+        /// The cause of the failure.
         reason: Box<str>,
     },
     /// The medium cannot be made.
@@ -74,10 +75,10 @@ pub enum BootError {
 }
 
 impl BootFile {
-    /// Reads an address. The error is fit to follow the name of the key that holds it.
+    /// Parses the location of a file. The error is worded to follow the name of the option or key.
     ///
     /// # Errors
-    /// It is neither an `http`, `https` or `file` address nor the id of an image.
+    /// `text` is neither an `http`, `https` or `file` URL nor the ID of an image.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         if let Some(id) = glance_id(text.trim()) {
             return Ok(Self::Glance(id));
@@ -93,7 +94,7 @@ impl BootFile {
     }
 }
 
-/// Prepares what machines boot.
+/// Fetches kernels and ramdisks, and builds boot media and iPXE scripts.
 #[derive(Clone)]
 pub struct Boots {
     web: Web,
@@ -105,7 +106,8 @@ pub struct Boots {
 }
 
 impl Boots {
-    /// Kernels and ramdisks from `web`, from where `images` are, and from files below `allowed_paths`, kept in `store`.
+    /// Creates a preparer that keeps files in `store`. They come from `web`, from Glance through
+    /// `images`, or from local files below `allowed_paths`.
     #[must_use]
     pub fn new(
         web: Web,
@@ -124,13 +126,14 @@ impl Boots {
         }
     }
 
-    /// The loaders, which say in which modes machines can boot.
+    /// Returns the boot loaders, which determine the supported boot modes.
     #[must_use]
     pub const fn loaders(&self) -> &Loaders {
         &self.loaders
     }
 
-    /// Has a kernel or ramdisk in the store. The server is asked each time whether it has a newer one.
+    /// Returns a kernel or ramdisk from the store, downloading it if necessary. Each call checks a
+    /// web server for a newer version.
     pub(crate) async fn file(&self, file: &BootFile) -> Result<Arc<Stored>, BootError> {
         let begin = || -> BoxFuture<'static, _> {
             let (this, file) = (self.clone(), file.clone());
@@ -139,7 +142,7 @@ impl Boots {
         self.flights.join(file.clone(), begin).await
     }
 
-    /// A boot medium.
+    /// Builds a boot medium.
     pub(crate) async fn medium(
         &self,
         ramdisk: &RamdiskFiles,
@@ -172,14 +175,15 @@ impl Boots {
                     file: id.to_string().into(),
                     reason: error.to_string().into(),
                 })?;
-                // What has an id in Glance never changes.
+                // The content of a Glance image never changes, so its ID is the store key.
                 self.fetch_from_web(&web, &address, Some(format!("boot-{id}").into()))
                     .await
             }
         }
     }
 
-    /// `known` names the file in the store, if its content is known without asking.
+    /// Downloads a file, and retries interrupted downloads. `known` is the store key, if it can be
+    /// derived without a request.
     async fn fetch_from_web(
         &self,
         web: &Web,
@@ -209,7 +213,8 @@ impl Boots {
         }
         let download = web.get(address, false).await?;
         let key = known.unwrap_or_else(|| key(address, &download));
-        // A server that does not tell versions apart is asked for the whole file each time, as Ironic does.
+        // Without a version from the server, the whole file is downloaded each time, as Ironic
+        // does.
         if download.version.is_some()
             && let Some(stored) = store.get(&key)
         {
@@ -222,7 +227,7 @@ impl Boots {
     }
 }
 
-/// Names one version of a file on a server.
+/// Returns the store key for one version of a file on a server.
 fn key(address: &WebAddress, download: &Download) -> Box<str> {
     let version = download.version.as_ref();
     let version = version.map_or_else(Default::default, |version| {

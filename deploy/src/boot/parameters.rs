@@ -1,31 +1,32 @@
-//! The kernel command line of the ramdisk: how the agent in it learns whom to call.
+//! The kernel command line of the ramdisk, which gives the agent the address of the API.
 
 use baton_model::json::Json;
 use baton_model::secret::Secret;
 
-/// Longest command line. Linux on x86 takes 2047 characters, and cuts what is longer without a word.
+/// Maximum length of the command line. Linux on x86 silently truncates it after 2047 characters.
 const CHARS_MAX: usize = 2047;
 
-/// What the agent is told when it boots.
+/// The boot parameters of the agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parameters {
     /// `kernel_append_params` of the node or of the configuration.
     pub append: Box<str>,
-    /// Where it looks its node up: the API, as machines reach it.
+    /// The URL of the API as machines reach it, for the agent's lookup.
     pub api_url: Box<str>,
-    /// Where it sends its inventory; `None` if it need not.
+    /// The URL to which the agent sends its inventory, if it should send one.
     pub inspection_url: Option<Box<str>>,
-    /// Its token. Only for ISO images, whose address nobody but the BMC is told; elsewhere the agent gets it by its first lookup.
+    /// The agent token. Set only for ISO images, whose URL only the BMC gets; otherwise the agent
+    /// receives it with its first lookup.
     pub token: Option<Secret<Box<str>>>,
-    /// The network card that it boots from, `aa:bb:cc:dd:ee:ff`, if that is known.
+    /// The MAC address of the boot interface, as `aa:bb:cc:dd:ee:ff`, if known.
     pub boot_mac: Option<Box<str>>,
-    /// Whether it logs everything.
+    /// Whether the agent logs at debug level.
     pub debug: bool,
-    /// `network_data` of the node, for networks without DHCP. Only a virtual medium has a place for it.
+    /// `network_data` of the node, for networks without DHCP. Only a virtual medium can carry it.
     pub network_data: Json,
 }
 
-/// How the ramdisk gets into the machine.
+/// How the machine boots the ramdisk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Way {
     Media,
@@ -33,7 +34,7 @@ pub(super) enum Way {
 }
 
 impl Parameters {
-    /// The command line. The error is fit for a message.
+    /// Returns the command line. The error is a message for the user.
     pub(super) fn line(&self, way: Way) -> Result<String, String> {
         let mut line = self.append.trim().to_owned();
         let mut add = |key: &str, value: &str| line.push_str(&format!(" {key}={value}"));
@@ -45,7 +46,7 @@ impl Parameters {
             add("ipa-debug", "1");
         }
         match (way, &self.boot_mac) {
-            // iPXE knows which card it used.
+            // iPXE substitutes the MAC address of the card that it booted from.
             (Way::Network, _) => add("BOOTIF", "${mac}"),
             // As PXELINUX writes it: 01 is Ethernet.
             (Way::Media, Some(mac)) => add("BOOTIF", &format!("01-{}", mac.replace(':', "-"))),

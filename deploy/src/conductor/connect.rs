@@ -1,4 +1,5 @@
-//! Connects a machine to its networks and volumes, for as long as the work lasts that has asked for it.
+//! Connects a machine to its networks and volumes, but only while the requesting work holds the
+//! node's lock.
 
 use super::{Inner, volumes};
 use crate::switch::Machine;
@@ -11,7 +12,8 @@ use baton_model::object::Kind;
 use baton_model::state::ClusterState;
 use std::time::Duration;
 
-/// How often it looks whether the work still has its lock: less than the next work takes to get it and to send a request.
+/// Interval for checking that the work still holds its lock. It is shorter than the time that the
+/// next work needs to take the lock and send a request.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Refuses to put a switch port into a network while another node uses it.
@@ -37,7 +39,8 @@ fn check_cables(
 }
 
 impl Inner {
-    /// Sends no further request once the work has lost its lock: that could undo what the next work has done.
+    /// Connects the machine. Stops sending requests once the work has lost its lock, because they
+    /// could undo changes of the next work.
     pub(super) async fn connect(
         &self,
         node: &NodeRecord,

@@ -1,7 +1,8 @@
-//! The node as its agent is told of it: every field that the API shows, under the same name, without secrets.
+//! The node document for the agent: every field that the API shows, under the same name, without
+//! secrets.
 //!
-//! Ironic sends the whole node too (`agent_client.py`, `node.as_dict(secure=True)`), and the hardware managers of sites read what
-//! they need of it.
+//! Ironic also sends the whole node (`agent_client.py`, `node.as_dict(secure=True)`), and
+//! site-specific hardware managers may read any field.
 
 use baton_config::sections::DeploySection;
 use baton_model::hardware::Slot;
@@ -11,7 +12,7 @@ use baton_model::mask::{self, Audience};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 
-/// Fields that baton only keeps.
+/// Fields that baton stores without interpreting them.
 const KEPT: [&str; 8] = [
     "description",
     "extra",
@@ -23,7 +24,7 @@ const KEPT: [&str; 8] = [
     "shard",
 ];
 
-/// The whole node, and how its disks are erased.
+/// Builds the document of the node, with the disk erase options added.
 pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
     let masked = |json: &Json| mask::masked(json, Audience::Automation);
     let mut internal = masked(&node.driver_internal_info);
@@ -108,7 +109,7 @@ fn erasing(deploy: &DeploySection) -> Map<String, Value> {
     options.as_object().cloned().unwrap_or_default()
 }
 
-/// A time as the API writes it.
+/// Formats a time as the API does.
 fn time(at: WallMs) -> Option<String> {
     let stamp = jiff::Timestamp::from_millisecond(i64::try_from(at.0).ok()?).ok()?;
     Some(stamp.strftime("%Y-%m-%dT%H:%M:%S+00:00").to_string())

@@ -1,4 +1,5 @@
-//! In which networks a machine has to be, from the records of its node. Names of networks are those of Ironic's `[neutron]`.
+//! Derives from the records of a node the networks that its machine must be in. The names of
+//! networks are those of Ironic's `[neutron]`.
 
 use baton_config::Config;
 use baton_config::sections::{NeutronSection, PxeSection};
@@ -21,7 +22,7 @@ use hyper::Uri;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 
-/// A port or port group as the network service has to see it.
+/// Describes a port or port group for the network service.
 fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Card {
     let body = place.body.to_map();
     let text = |body: &Map<String, Value>, key: &str| body.get(key)?.as_str().map(Box::<str>::from);
@@ -71,8 +72,8 @@ fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Card {
     card
 }
 
-/// The network for the ramdisk in this state, who has named it, and its security groups. What a
-/// node names itself goes first.
+/// Returns the ramdisk's network for the node's provision state, the tenant who configured it, and
+/// its security groups. The node's `driver_info` takes precedence over the configuration.
 fn network_of(
     options: &NeutronSection,
     node: &NodeRecord,
@@ -82,7 +83,7 @@ fn network_of(
         Rescuing, ServiceHold, ServiceWait, Servicing,
     };
     let (key, network, groups) = match node.provision_state {
-        // With fast track, the agent of a free node runs on.
+        // With fast track, the agent keeps running on a manageable or available node.
         Cleaning | CleanWait | CleanHold | Manageable | Available => (
             "cleaning_network",
             &options.cleaning_network,
@@ -118,7 +119,7 @@ fn network_of(
     Some((network?, tenant.unwrap_or_default(), groups.clone()))
 }
 
-/// The network service, and what the configuration says about it.
+/// The network service and its configuration.
 pub(super) struct Neutron {
     pub(super) service: Arc<dyn Networks>,
     options: NeutronSection,
@@ -136,7 +137,7 @@ impl Neutron {
         }
     }
 
-    /// Has the machine connected where it is wanted.
+    /// Connects the machine to the `wanted` network.
     pub(super) async fn connect(
         &self,
         state: &StateView,
@@ -150,7 +151,7 @@ impl Neutron {
             .await
     }
 
-    /// Where the machine has to be connected.
+    /// Computes the desired connections of the machine.
     fn wish(
         &self,
         state: &ClusterState,
@@ -162,7 +163,8 @@ impl Neutron {
         let is_flat = &*node.interfaces.network == "flat";
         let (has_instance, boots) = match wanted {
             Network::Instance => (true, boots_from_volume(node)),
-            // With `flat`, the ramdisk of an instance uses the ports of the instance (Ironic `network/flat.py`).
+            // With `flat`, the ramdisk of an instance uses the ports of the instance (Ironic
+            // `network/flat.py`).
             Network::Ramdisk => (
                 is_flat
                     && (matches!(flow, Some(Flow::Deploy | Flow::Service))
@@ -178,7 +180,7 @@ impl Neutron {
         let vifs = places(state, node.id).filter_map(|place| {
             let id: Box<str> = vif_of(place)?.into();
             let is_wanted = match rewiring {
-                // The others are left alone, so that one which is broken is in nobody's way.
+                // Leave the other VIFs alone, so that a broken one cannot block the detach.
                 Some(Rewiring::Detach(vif)) => (*vif == id).then_some(false)?,
                 _ => has_instance,
             };
@@ -191,7 +193,8 @@ impl Neutron {
         });
         let vifs: Vec<_> = vifs.collect();
         let is_deployment = flow == Some(Flow::Deploy) && rewiring.is_none();
-        // Not earlier: a VIF may be attached while the ramdisk works (Ironic `configure_tenant_networks`).
+        // Checked only now, because a VIF may be attached while the ramdisk runs (Ironic
+        // `configure_tenant_networks`).
         if is_deployment && wanted == Network::Instance && !is_flat && vifs.is_empty() {
             return Err(
                 "the node has no VIF, so its instance would be in no network; attach one with `baremetal node vif attach`",
@@ -212,7 +215,7 @@ impl Neutron {
                     dhcpv6_addresses: self.options.dhcpv6_stateful_address_count.into(),
                 })
             }
-            // A flat network has whatever the ramdisk needs.
+            // A flat network needs no extra ports for the ramdisk.
             None if is_flat => None,
             None => {
                 return Err(
@@ -225,16 +228,18 @@ impl Neutron {
             ramdisk,
             vifs,
             checks_vifs: is_deployment && wanted == Network::Ramdisk,
-            // A late request of a former conductor may have bound a port that is no VIF any more.
+            // A delayed request of a previous conductor may have bound a port that is no longer a
+            // VIF.
             leaves_all: wanted == Network::Nothing || rewiring == Some(&Rewiring::CleanUp),
             boot: boots.then(|| self.boot(node)),
-            // Only a machine that is about to start has to wait.
+            // Wait for the switch only if the machine is about to start.
             awaits_switch: awaits_switch && (rewiring.is_none() || node.unfinished.power.is_some()),
         })
     }
 
-    /// The cards of the ramdisk that get an IP address, and those that are connected without one.
-    /// A ramdisk that does not boot over PXE may use any card (Ironic `add_ports_to_network`).
+    /// Returns the cards of the ramdisk that get an IP address, and those that are connected
+    /// without one. A ramdisk that does not boot over PXE may use any card (Ironic
+    /// `add_ports_to_network`).
     fn ramdisk_cards(
         &self,
         state: &ClusterState,
@@ -256,7 +261,7 @@ impl Neutron {
         if cards.is_empty() {
             return Err("the node has no port that may boot from the network (pxe_enabled)");
         }
-        // Neutron cannot set a switch for the rest.
+        // Neutron cannot configure the switch for a card without link information.
         others.retain(|card| !card.links.is_empty());
         Ok((cards, others))
     }

@@ -1,4 +1,5 @@
-//! [`Records`]: what the records of nodes say about their machines: what they may fetch, and what their agents are told.
+//! [`Records`]: derives from the node records which files a machine may fetch, and the node
+//! document for its agent.
 
 use super::{document, volumes};
 use crate::agent::NodeDocument;
@@ -25,26 +26,27 @@ use serde_json::Value;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Stands for the key of an attempt in addresses that all machines without a node share. Nothing behind them is secret.
+/// Replaces the key of an attempt in the URLs for discovery, which all machines without a node
+/// share. These files contain no secrets.
 const DISCOVERY: &str = "discovery";
 
-/// What the configuration says about deployments.
+/// The configuration options for deployments.
 pub(super) struct Options {
     pub(super) files_url: Box<str>,
     pub(super) append: Box<str>,
-    /// What nodes boot that name no kernel and ramdisk.
+    /// The default kernel. It and `ramdisk` apply to nodes that do not name their own.
     pub(super) kernel: Option<BootFile>,
     pub(super) ramdisk: Option<BootFile>,
     /// Further kernel parameters for inspection and discovery.
     pub(super) inspection_append: Box<str>,
-    /// Whether machines that no node has boot the agent too.
+    /// Whether machines without a node boot the agent for discovery.
     pub(super) discovers: bool,
     pub(super) rules: ImageRules,
     pub(super) collect: CollectLogs,
     pub(super) deploy: DeploySection,
 }
 
-/// What the records say about machines that boot.
+/// A view of the records that provides the boot and deployment data of machines.
 pub(super) struct Records {
     pub(super) state: StateView,
     pub(super) options: Options,
@@ -52,7 +54,7 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// The block storage service, if this node has its volumes from there.
+    /// Returns the block storage service if the node's storage interface is `cinder`.
     pub(super) fn cinder(&self, node: &NodeRecord) -> Option<&dyn Volumes> {
         self.cinder
             .as_deref()
@@ -68,7 +70,8 @@ impl Records {
         })
     }
 
-    /// All that the machine of a node may fetch. The error is fit for `last_error`.
+    /// Describes all files that the machine of `node` may fetch. The error is worded for
+    /// `last_error`.
     pub(super) fn attempt(&self, node: &NodeRecord) -> Result<Attempt, String> {
         let info = node.driver_info.to_map();
         let is_inspection = matches!(
@@ -76,7 +79,7 @@ impl Records {
             ProvisionState::Inspecting | ProvisionState::InspectWait
         );
         let text = |key: &str| info.get(key).and_then(Value::as_str);
-        // The same agent rescues, so a ramdisk of its own is a choice.
+        // The deploy ramdisk can also rescue, so a separate rescue ramdisk is optional.
         let file = |what: &str, default: &Option<BootFile>| {
             let rescue = format!("rescue_{what}");
             let key = if is_rescued(node) && text(&rescue).is_some() {
@@ -86,7 +89,8 @@ impl Records {
             };
             match (text(&key), default) {
                 (None, Some(default)) => Ok(default.clone()),
-                // The ISO image of an operator contains both files, and nobody fetches them from here.
+                // An operator's own ISO image contains both files, so they are never fetched from
+                // this conductor.
                 (text, _) => {
                     BootFile::parse(text.or(own_medium(node).as_deref()).unwrap_or_default())
                         .map_err(|reason| format!("driver_info/{key}: {reason}"))
@@ -115,7 +119,8 @@ impl Records {
             parameters: Parameters {
                 append: append.into(),
                 api_url: self.options.files_url.clone(),
-                // The machine may have no ports yet, by which its agent could be known.
+                // Include the node's UUID, because the node may not have ports yet to identify it
+                // by.
                 inspection_url: is_inspection.then(|| {
                     let url = &self.options.files_url;
                     format!("{url}/v1/continue_inspection?node_uuid={}", node.id).into()
@@ -131,7 +136,8 @@ impl Records {
         })
     }
 
-    /// What a machine boots that no node has: the agent, which then tells what the machine is made of.
+    /// Returns the boot data for a machine without a node: the agent, which then reports the
+    /// inventory.
     fn discovery(&self) -> Option<Attempt> {
         let options = &self.options;
         let url = &options.files_url;
@@ -158,7 +164,7 @@ impl Records {
         })
     }
 
-    /// The node and its ports, as the agent is told of them.
+    /// Builds the document of the node and its ports for the agent.
     pub(super) fn document(&self, node: &NodeRecord) -> NodeDocument {
         let state = self.state.read();
         let ports = state.objects().of_node(node.id, Kind::Port, None);
@@ -174,20 +180,22 @@ impl Records {
     }
 }
 
-/// The keys of image and config drive. The one of the agent follows from its token, so all conductors know it.
+/// Returns the URL keys for the image and the config drive. The agent's key is derived from its
+/// token, so every conductor can compute it.
 fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
     let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
     let Some(ramdisk) = Ramdisk::of(node).filter(|_| is_deployment) else {
         return Vec::new();
     };
     let own = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
-    // Older versions know only the key of the boot, and a virtual address may lead to any conductor.
+    // Older versions accept only the key of the boot files, and a virtual IP address may lead to
+    // any conductor.
     let former = (level < 3).then(|| ramdisk.files_token());
     let keys = former.into_iter().chain([own.as_str()]);
     keys.map(|key| Secret::new(key.into())).collect()
 }
 
-/// What a node says about its networks, for machines that get no address by DHCP.
+/// Returns the node's `network_data`, for machines that get no address by DHCP.
 fn network_data(node: &NodeRecord) -> Json {
     let text = node.kept.get("network_data");
     text.and_then(|text| Json::parse(text).ok())
@@ -262,7 +270,8 @@ mod tests {
         let public = Secret::new("public".into());
         assert!(*own != public && !agent_keys(&deploying("b"), 3).contains(own));
         assert_eq!(agent_keys(&node, 2), [public, own.clone()]);
-        // The record has the config drive for as long as the instance lives.
+        // The record keeps the config drive for the lifetime of the instance, but the key must end
+        // with the deployment.
         node.provision_state = ProvisionState::RescueWait;
         assert_eq!(agent_keys(&node, 3), []);
     }

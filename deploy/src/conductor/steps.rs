@@ -1,4 +1,5 @@
-//! Steps that the deploy agent carries out. Its own list of commands tells which it has begun, so none runs twice, whoever asks.
+//! Runs steps in the deploy agent. The agent's list of commands shows which steps it has started,
+//! so no step runs twice, even if another conductor takes over.
 
 use super::{Inner, agent};
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, CommandState, WriteImage};
@@ -12,43 +13,47 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{name_of, needs_agent_again};
 use serde_json::Value;
 
-/// How often a step is begun whose image did not arrive, or whose hardware managers have changed. While the agent can reach the
-/// conductor, it fetches an image ten times by itself.
+/// Maximum number of starts of a step that failed to download its image or found changed hardware
+/// managers. While the agent can reach the conductor, it also tries each download ten times itself.
 const TRIES_MAX: usize = 3;
 
 /// The step that writes an image.
 const WRITE_IMAGE: &str = "deploy.write_image";
 
-/// What the agent says when it could not get the whole image. It depends on what there was where the conductor had served it: nothing
-/// (`CommandExecutionError`), or another conductor, which knows no such file (`ImageDownloadFatalError`, since 11.6)
-/// (`ironic_python_agent/extensions/standby.py`).
+/// The error classes of an incomplete image download. The class depends on what the agent then
+/// finds at the conductor's address: nothing (`CommandExecutionError`), or another conductor that
+/// does not have the file (`ImageDownloadFatalError`, since 11.6). See
+/// `ironic_python_agent/extensions/standby.py`.
 const CUT_OFF: [&str; 3] = [
     "ImageDownloadError",
     "ImageDownloadFatalError",
     "CommandExecutionError",
 ];
 
-/// How the details of its `DeploymentError` begin when it could not get the config drive (`partition_utils.py`,
-/// `get_configdrive`). The conductor may have died, or the key has changed with the feature level.
+/// The start of the details of the agent's `DeploymentError` for a failed download of the config
+/// drive (`partition_utils.py`, `get_configdrive`). The conductor may have died, or the key may
+/// have changed with the feature level.
 const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
 
-/// What is to be done about a step.
+/// The next action for a step.
 #[derive(Debug, PartialEq)]
 enum Move<'a> {
-    /// Begin it.
+    /// Start the step.
     Begin,
-    /// List the steps first: the hardware managers are not those that listed it.
+    /// List the steps again, because the hardware managers have changed.
     List,
-    /// Tell how it goes.
+    /// Report the state of this run of the step.
     Tell(&'a CommandReport),
-    /// The agent does not remember what it has done.
+    /// The agent's list lacks earlier steps, so the agent was restarted.
     Forgotten,
-    /// It has run another step in this place, for a former conductor whose request came late.
+    /// The agent ran a different step at this position, because of a delayed request of a previous
+    /// conductor.
     Displaced,
 }
 
 impl<'a> Move<'a> {
-    /// What follows from the agent's `commands` for the step `name`, after `number` others.
+    /// Decides from the agent's `commands` what to do about the step `name`, which follows `number`
+    /// other steps.
     fn of(commands: &'a [CommandReport], number: u32, name: &str) -> Self {
         let number = usize::try_from(number).unwrap_or(usize::MAX);
         let Some(tries) = tries(commands.iter().filter(|one| is_step(one)), number) else {
@@ -71,7 +76,8 @@ impl<'a> Move<'a> {
     }
 }
 
-/// The runs of a step after `number` others have succeeded; `None` if fewer have.
+/// Returns the runs that follow the first `number` successful steps, or `None` if fewer have
+/// succeeded.
 fn tries<'a>(
     steps: impl Iterator<Item = &'a CommandReport>,
     number: usize,
@@ -86,13 +92,15 @@ fn tries<'a>(
     (succeeded >= number).then_some(tries)
 }
 
-/// Whether a step has failed because its image or config drive did not arrive, as when the conductor that served it has died.
+/// Whether a step failed to download its image or config drive, for example because the serving
+/// conductor died.
 fn is_cut_off(name: &str, failure: &CommandFailure) -> bool {
     name == WRITE_IMAGE
         && (CUT_OFF.contains(&&*failure.kind) || failure.details.contains(NO_CONFIG_DRIVE))
 }
 
-/// Whether a result names another step (`ironic_python_agent/extensions/clean.py`, and its twins).
+/// Whether `result` belongs to a step other than `name` (`ironic_python_agent/extensions/clean.py`,
+/// and the same for the other flows).
 fn is_of_other_step(name: &str, result: &Value) -> bool {
     let keys = Flow::ALL.map(|flow| format!("{}_step", flow.as_str()));
     let mut steps = keys.iter().filter_map(|key| result[key].as_object());
@@ -105,13 +113,13 @@ fn is_step(report: &CommandReport) -> bool {
         .any(|flow| *report.name == format!("execute_{}_step", flow.as_str()))
 }
 
-/// How the machine boots, as far as its BMC tells, else as it is wanted.
+/// Returns the boot mode that the BMC reported, or else the requested one.
 fn boot_mode(node: &NodeRecord) -> BootMode {
     let known = node.boot_mode.as_deref().and_then(BootMode::parse);
     known.unwrap_or_else(|| wanted_mode(node))
 }
 
-/// Whether the image is on volumes that the agent has made of several disks.
+/// Whether the node's target RAID configuration has a software RAID.
 fn has_software_raid(node: &NodeRecord) -> bool {
     let raid = node.target_raid_config.to_map();
     let volumes = raid.get("logical_disks").and_then(Value::as_array);
@@ -134,7 +142,8 @@ impl Inner {
         steps.ok_or_else(|| AgentFailure::later("the deploy agent sent no list of steps"))
     }
 
-    /// Has the agent carry out its step of this number, unless it has begun it already.
+    /// Starts the step with this `number` in the agent unless it was already started, and returns
+    /// its state.
     pub(super) async fn step(
         &self,
         node: &NodeRecord,
@@ -169,7 +178,7 @@ impl Inner {
                 };
                 return match self.client.run(&agent, &command).await {
                     Ok(_) => Ok(is_running()),
-                    // Its list of commands tells the next time.
+                    // The next call sees in the list of commands whether the step was started.
                     Err(error) if error.is_unsure() || error.is_busy() => {
                         Err(AgentFailure::later(error.to_string()))
                     }
@@ -206,7 +215,8 @@ impl Inner {
         }
     }
 
-    /// The step with what only this conductor knows: where the image is.
+    /// Adds this conductor's URLs of the image and the config drive to the step
+    /// `deploy.write_image`.
     async fn with_arguments(&self, node: &NodeRecord, step: Json) -> Result<Json, AgentFailure> {
         if name_of(&step) != WRITE_IMAGE {
             return Ok(step);
@@ -263,15 +273,17 @@ impl Inner {
         Ok(Answer::Done)
     }
 
-    /// What the disk needs in order to boot: a partition image has no boot loader, UEFI finds a disk by a boot entry, and BIOS a
-    /// software RAID by the boot loader on each of its disks.
+    /// Returns the command that makes the disk bootable, if one is needed. A partition image has no
+    /// boot loader, UEFI needs a boot entry, and with BIOS a software RAID needs a boot loader on
+    /// each of its disks.
     async fn boot_loader(
         &self,
         node: &NodeRecord,
         agent: &Agent,
     ) -> Result<Option<Command>, AgentFailure> {
         let mode = boot_mode(node);
-        // The agent knows what it has written; a name or tag may mean another image by now.
+        // Query the agent for what it wrote, because the name or tag may refer to another image by
+        // now.
         if node.instance_info.to_map().contains_key("root_gb") {
             let uuids = self.client.run(agent, &Command::GetPartitionUuids).await?;
             let uuids = uuids.partition_uuids().unwrap_or_default();
@@ -292,8 +304,9 @@ impl Inner {
         }))
     }
 
-    /// The file system that the boot loader has to find. For a software RAID, Ironic takes it from the user or from Glance
-    /// (`agent.py`, `configure_local_boot`): the agent knows the disk only, and would install nothing.
+    /// Returns the UUID of the root file system for the boot loader. For a software RAID, Ironic
+    /// takes it from the user or from Glance (`agent.py`, `configure_local_boot`), because the
+    /// agent has only the identifier of the disk and would install nothing.
     async fn root(
         &self,
         node: &NodeRecord,
@@ -324,14 +337,15 @@ impl Inner {
         Ok(root.unwrap_or_default().into())
     }
 
-    /// Keeps the logs of a flow that went well, if they are wanted. Only once: the agent repeats them in each list of its commands.
+    /// Saves the logs of a successful flow, if configured. This happens only once, because the
+    /// agent repeats the logs in every later list of commands.
     async fn save_logs_at_the_end(&self, node: &NodeRecord, flow: Flow, agent: &Agent) {
         if self.records.options.collect == CollectLogs::Always && !needs_agent_again(node, flow) {
             self.save_logs(node, agent).await;
         }
     }
 
-    /// Keeps the agent's logs. If that fails, the deployment does not.
+    /// Saves the agent's logs. A failure is logged and does not fail the deployment.
     async fn save_logs(&self, node: &NodeRecord, agent: &Agent) {
         let archive = match self.client.run(agent, &Command::CollectSystemLogs).await {
             Ok(report) => report
@@ -391,7 +405,8 @@ mod tests {
         for kind in CUT_OFF {
             let broken = [done(), failed(kind)];
             assert_eq!(Move::of(&broken, 1, WRITE_IMAGE), Move::Begin, "{kind}");
-            // Other steps fail with such errors too, and might have changed something.
+            // Other steps can fail with the same errors, but are not retried because they may have
+            // changed something.
             let other = Move::of(&broken, 1, "deploy.inject_files");
             assert_eq!(other, Move::Tell(&broken[1]));
             let often = [done(), failed(kind), failed(kind), failed(kind)];
@@ -410,7 +425,8 @@ mod tests {
         assert_eq!(Move::of(&runs, 0, "a"), Move::Tell(&runs[0]));
         assert_eq!(Move::of(&runs, 1, "a"), Move::Tell(&runs[2]));
         assert_eq!(Move::of(&runs, 2, "a"), Move::Tell(&runs[3]));
-        // After a restart of the machine fewer have succeeded than were done.
+        // After a restart of the machine, the agent lists fewer successful steps than were
+        // completed.
         assert_eq!(Move::of(&runs, 3, "a"), Move::Forgotten);
     }
 

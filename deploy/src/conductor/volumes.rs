@@ -1,4 +1,4 @@
-//! The volumes of a machine: when they are attached, and how it boots from them.
+//! Attaches and detaches the volumes of a machine, and builds the script that boots from them.
 
 use crate::boot::volume_script;
 use baton_model::json::Json;
@@ -11,7 +11,7 @@ use baton_model::port::volume::{Attachments, Exports, Volumes};
 use baton_model::state::StateView;
 use serde_json::Value;
 
-/// Attaches the volumes for the instance, and takes them away when it has gone.
+/// Attaches the volumes for the instance, and detaches them when the instance is gone.
 pub(super) async fn connect(
     cinder: &dyn Volumes,
     state: &StateView,
@@ -24,16 +24,16 @@ pub(super) async fn connect(
             .iter()
             .map(|target| (target.volume.clone(), target.tenant.clone()))
             .collect(),
-        // After a failed rebuild the former system may still write to them.
+        // After a failed rebuild, the previous system may still write to the volumes.
         Network::Nothing if node.provision_state != ProvisionState::DeployFailed => Vec::new(),
-        // A free node whose agent runs on (fast track) has no instance.
+        // A node that runs its agent in a stable state (fast track) has no instance.
         Network::Ramdisk if node.provision_state.is_stable() => Vec::new(),
         Network::Nothing | Network::Ramdisk => return Ok(()),
     };
     let connector = connector(&state.read(), node.id);
     let is_known = connector.contains_key("initiator") || connector.contains_key("wwpns");
     if wanted == Network::Instance && !is_known {
-        // No storage could know this machine.
+        // Without an initiator or WWPNs, no storage system can identify this machine.
         return Ok(());
     }
     let wish = Attachments {
@@ -70,7 +70,8 @@ pub(super) async fn script(
         Some(cinder) => cinder.exports(node.id).await,
         None => Ok(Exports::new()),
     };
-    // Nova writes all into the targets, so its servers boot while Cinder is away.
+    // Nova stores all connection data in the volume targets, so its servers can boot while Cinder
+    // is down.
     let volumes = targets.iter().map(|target| match &exports {
         Ok(exports) => Iscsi::read(
             exports

@@ -1,4 +1,5 @@
-//! Generated config drives: the agent gets what the user made, or the drive is refused.
+//! Property tests of config drives: the agent gets the user's drive unchanged, or the drive is
+//! refused.
 
 use super::*;
 use proptest::collection::vec;
@@ -6,7 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use serde_json::json;
 
-/// A FAT file system, as far as baton looks at one.
+/// Generates data with the FAT signatures that baton checks.
 fn drive() -> impl Strategy<Value = Vec<u8>> {
     vec(any::<u8>(), 512..1500).prop_map(|mut drive| {
         drive[..2].copy_from_slice(b"\xeb\x3c");
@@ -16,7 +17,7 @@ fn drive() -> impl Strategy<Value = Vec<u8>> {
     })
 }
 
-/// What the agent writes to the disk.
+/// Returns the bytes that the agent would write to the disk.
 fn written(text: &[u8]) -> Vec<u8> {
     let text: String = str::from_utf8(text).unwrap().split_whitespace().collect();
     let (packed, mut drive) = (STANDARD.decode(text).unwrap(), Vec::new());
@@ -25,7 +26,7 @@ fn written(text: &[u8]) -> Vec<u8> {
 }
 
 fn count(drive: &[u8], content: &[u8]) -> usize {
-    // A file of an ISO 9660 file system begins a sector.
+    // In ISO 9660, each file starts at a sector boundary.
     let sectors = (0..drive.len()).step_by(2048);
     sectors
         .filter(|at| drive[*at..].starts_with(content))
@@ -52,7 +53,7 @@ proptest! {
         let at = place.index(packed.len());
         prop_assert!(ConfigDrive::read(&json!(STANDARD.encode(&packed[..at]))).is_err());
         packed[at] ^= 1_u8 << bit;
-        // Some bits of gzip's header mean nothing.
+        // Some bits of the gzip header are ignored, so flipping them is harmless.
         if let Ok(text) = encode_fetched(&packed.into()) {
             prop_assert_eq!(written(&text), drive);
         }

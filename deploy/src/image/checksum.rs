@@ -1,17 +1,18 @@
-//! Checksums as users give them: in any case, by length or by name of the algorithm.
+//! Checksums as users give them: in upper or lower case, with the algorithm named or implied by the
+//! length.
 
 use data_encoding::HEXLOWER;
 use sha2::Digest as _;
 use std::fmt;
 
-/// What a checksum was made with.
+/// A hash algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Algorithm {
-    /// Broken, and still what many lists have.
+    /// MD5, which is broken but still used by many checksum files.
     Md5,
-    /// The usual one.
+    /// SHA-256, the most common one.
     Sha256,
-    /// The longest one.
+    /// SHA-512.
     Sha512,
 }
 
@@ -19,7 +20,7 @@ impl Algorithm {
     /// All, the weakest first.
     pub(super) const ALL: [Self; 3] = [Self::Md5, Self::Sha256, Self::Sha512];
 
-    /// The name that `image_os_hash_algo` and Python's hashlib have for it.
+    /// Returns the name as used by `image_os_hash_algo` and Python's hashlib.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -29,7 +30,7 @@ impl Algorithm {
         }
     }
 
-    /// Hexadecimal digits of a checksum.
+    /// Returns the number of hexadecimal digits of a checksum.
     pub(super) const fn digits(self) -> usize {
         match self {
             Self::Md5 => 32,
@@ -49,14 +50,14 @@ impl Algorithm {
 /// A checksum.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Checksum {
-    /// What it was made with.
+    /// The hash algorithm.
     pub algorithm: Algorithm,
     /// The digits, in lower case.
     pub digits: Box<str>,
 }
 
 impl Checksum {
-    /// Reads a checksum whose length tells the algorithm.
+    /// Parses a checksum and derives the algorithm from its length.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let algorithm = Algorithm::of(text)?;
         let digits = text.to_ascii_lowercase().into();
@@ -70,7 +71,7 @@ impl fmt::Display for Checksum {
     }
 }
 
-/// Makes a checksum of what passes.
+/// Computes a checksum incrementally.
 pub(super) enum Digester {
     Md5(md5::Md5),
     Sha256(sha2::Sha256),

@@ -1,4 +1,5 @@
-//! [`Compression`]: images that are compressed as a whole file. Their first bytes tell how; names and media types are often wrong.
+//! [`Compression`]: images that are compressed as a whole file. The format is detected from the
+//! first bytes, because names and media types are often wrong.
 
 use flate2::bufread::MultiGzDecoder;
 use lzma_rust2::XzReader;
@@ -6,10 +7,11 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use std::io::{self, BufRead, Read};
 
-/// Most memory that a file may ask for: `xz -9` needs 65 MiB, `zstd --long` and `zstd -22` need 128.
+/// Maximum memory that decompression may require: `xz -9` needs 65 MiB, `zstd --long` and
+/// `zstd -22` need 128.
 const WINDOW_BYTES_MAX: u32 = 128 << 20;
 
-/// What a file is compressed with.
+/// A compression format.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Compression {
     Gzip,
@@ -18,7 +20,7 @@ pub(super) enum Compression {
 }
 
 impl Compression {
-    /// That of the file which begins so.
+    /// Detects the format from the first bytes of a file.
     pub(super) const fn of(head: &[u8]) -> Option<Self> {
         match head {
             [0x1f, 0x8b, ..] => Some(Self::Gzip),
@@ -29,7 +31,8 @@ impl Compression {
         }
     }
 
-    /// What is in `file`. All its errors are [`io::ErrorKind::InvalidData`].
+    /// Returns a reader of the decompressed content. All its errors are
+    /// [`io::ErrorKind::InvalidData`].
     pub(super) fn unpack(self, file: impl BufRead + 'static) -> impl Read {
         Unpacked(match self {
             Self::Gzip => Box::new(MultiGzDecoder::new(file)),
@@ -56,7 +59,8 @@ impl Read for Unpacked {
     }
 }
 
-/// All frames of a file. The library's reader ends after the first, which would cut an image short.
+/// Reads all frames of a zstd file. The library's reader stops after the first, which would
+/// truncate the image.
 struct ZstdFrames<R> {
     file: R,
     frame: FrameDecoder,

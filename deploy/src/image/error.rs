@@ -1,46 +1,46 @@
-//! Why an image cannot be written, in words that name the image and the check.
+//! Errors of preparing an image, with messages that name the image and the failed check.
 
 use super::checksum::Checksum;
 use crate::web::WebError;
 use baton_model::ids::NodeId;
 
-/// An image that cannot be had.
+/// A failure to fetch, validate or store an image.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageError {
-    /// `instance_info` lacks something. Ironic's words.
+    /// A required key is missing from `instance_info`. The message is Ironic's.
     #[error("image_source's {what} must be provided in instance_info for node {node}")]
     Missing {
         /// The node.
         node: NodeId,
-        /// What is missing.
+        /// The missing item.
         what: &'static str,
     },
-    /// A value in `instance_info` is of no use.
+    /// A value in `instance_info` is invalid.
     #[error("instance_info/{key}: {reason}")]
     Invalid {
         /// The key.
         key: &'static str,
-        /// What is wrong with it.
+        /// Why the value is invalid.
         reason: Box<str>,
     },
-    /// Ironic can do this, and baton cannot yet.
+    /// A feature of Ironic that baton does not support yet.
     #[error("{0} are not supported yet; use an http, https, oci or file address")]
     Unsupported(&'static str),
-    /// A file on this conductor that may not be read, or cannot.
+    /// A local file is not permitted or cannot be read.
     #[error("{path}: {reason}")]
     File {
         /// The path, as the user wrote it.
         path: Box<str>,
-        /// What is wrong with it.
+        /// Why the file cannot be used.
         reason: Box<str>,
     },
     /// The image or its checksum file cannot be fetched.
     #[error(transparent)]
     Web(#[from] WebError),
-    /// Glance lets nobody in.
+    /// Authentication for Glance failed.
     #[error("no login at Glance; check [glance] and [nova]: {reason}")]
     Login {
-        /// What went wrong.
+        /// The cause of the failure.
         reason: Box<str>,
         /// Whether another attempt may succeed.
         is_passing: bool,
@@ -50,7 +50,7 @@ pub enum ImageError {
     Glance {
         /// Its id or name.
         image: Box<str>,
-        /// Why.
+        /// Why the image cannot be used.
         reason: Box<str>,
     },
     /// An image of a container registry that cannot be used.
@@ -58,35 +58,37 @@ pub enum ImageError {
     Registry {
         /// Its address.
         image: Box<str>,
-        /// Why.
+        /// Why the image cannot be used.
         reason: Box<str>,
     },
-    /// The checksum file does not help.
+    /// The checksum file has no usable checksum for the image.
     #[error("checksum file {address}: {reason}")]
     Listing {
         /// The checksum file.
         address: Box<str>,
-        /// What is wrong with it.
+        /// Why no checksum was found.
         reason: Box<str>,
     },
-    /// The image is another one than the user described. First sentence: Ironic's.
+    /// The image's checksum differs from the expected one. The first sentence of the message is
+    /// Ironic's.
     #[error(
         "The supplied image checksum is invalid or does not match. {image} has {found}, and {expected} was expected"
     )]
     Mismatch {
         /// The image.
         image: Box<str>,
-        /// What it is.
+        /// The computed checksum.
         found: Checksum,
-        /// What it should be.
+        /// The expected checksum.
         expected: Checksum,
     },
-    /// The image is none that baton writes to a disk. First sentence: Ironic's.
+    /// The image has a format or size that baton does not write to a disk. The first sentence of
+    /// the message is Ironic's.
     #[error("The requested image is not valid for use. {image} is {reason}")]
     Refused {
         /// The image.
         image: Box<str>,
-        /// What it is instead.
+        /// A description of the file that completes "<image> is".
         reason: Box<str>,
     },
     /// This conductor cannot store the image.
@@ -94,7 +96,7 @@ pub enum ImageError {
     Store {
         /// The image.
         image: Box<str>,
-        /// What happened.
+        /// The cause of the failure.
         reason: Box<str>,
     },
 }
@@ -110,7 +112,8 @@ impl ImageError {
         matches!(self, Self::Web(error) if error.status == Some(401))
     }
 
-    /// Whether another attempt may succeed without a change by somebody. Image servers were asked several times already.
+    /// Whether the error is transient, so that a retry may succeed. Requests to image servers were
+    /// already retried.
     #[must_use]
     pub const fn is_passing(&self) -> bool {
         matches!(

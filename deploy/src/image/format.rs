@@ -1,11 +1,11 @@
-//! What a file is, by its content: never by its name, and never by what its user says.
+//! Detects the format of an image from its content, never from its name or the user's declaration.
 //!
-//! A server that answers every question with a login page would otherwise have that page written to a disk.
+//! Otherwise, a login page that a server returns for every request would be written to a disk.
 
-/// Bytes from the start that tell every format apart; the mark of Btrfs ends at 65,608.
+/// Number of leading bytes needed to detect every format. The signature of Btrfs ends at 65,608.
 pub(super) const HEAD_BYTES: usize = 68 << 10;
 
-/// What an image is written to (`image_type`).
+/// Whether an image is a whole disk or one partition (`image_type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ImageType {
     /// A disk: it has its own partitions and boot loader.
@@ -45,7 +45,8 @@ impl Format {
         all.into_iter().find(|format| format.name() == name)
     }
 
-    /// Whether a file of this format is what `image_disk_format` promises. All that is written byte by byte is `raw`.
+    /// Whether this format matches the `image_disk_format` in `declared`. Every format that is
+    /// written byte for byte counts as `raw`.
     pub(super) fn is_declared_as(self, declared: &str) -> bool {
         declared == self.name() || declared == "raw" && self != Self::Qcow2
     }
@@ -58,7 +59,7 @@ impl Format {
     }
 }
 
-/// What other files begin with, and how to call them.
+/// Offsets and signatures of unsupported formats, each with a description for messages.
 const OTHERS: &[(usize, &[u8], &str)] = &[
     (0, b"KDMV", "a VMDK disk"),
     (0, b"COWD", "a VMDK disk"),
@@ -83,10 +84,10 @@ const OTHERS: &[(usize, &[u8], &str)] = &[
     (257, b"ustar", "a tar archive"),
 ];
 
-/// Where the mark of an ISO 9660 file system stands (ECMA-119 §8.1.2, sector 16).
+/// The offset of the ISO 9660 signature (ECMA-119 §8.1.2, sector 16).
 const ISO_MARK: usize = 32_769;
 
-/// The marks of ext2 to ext4, XFS and Btrfs.
+/// Offsets and signatures of ext2 to ext4, XFS and Btrfs.
 const FILE_SYSTEMS: [(usize, &[u8]); 3] =
     [(1080, b"\x53\xef"), (0, b"XFSB"), (65_600, b"_BHRfS_M")];
 
@@ -94,7 +95,8 @@ fn has(head: &[u8], at: usize, mark: &[u8]) -> bool {
     head.get(at..).is_some_and(|rest| rest.starts_with(mark))
 }
 
-/// Refuses a disk in place of a partition, and the other way round. The error is fit to follow "it is ".
+/// Refuses a disk image where a partition image is expected, and vice versa. The error completes
+/// "it is ".
 pub(super) fn check_type(head: &[u8], wanted: ImageType) -> Result<(), &'static str> {
     let is_file_system = FILE_SYSTEMS.iter().any(|(at, mark)| has(head, *at, mark));
     match (wanted, is_file_system, has(head, 510, b"\x55\xaa")) {
@@ -111,7 +113,7 @@ pub(super) fn check_type(head: &[u8], wanted: ImageType) -> Result<(), &'static 
     }
 }
 
-/// Finds out what a file is. The error says what it is instead, fit to follow "it is ".
+/// Detects the format of a file. The error describes an unsupported file and completes "it is ".
 pub(super) fn detect(head: &[u8], wanted: ImageType) -> Result<Format, &'static str> {
     let has = |at: usize, mark: &[u8]| has(head, at, mark);
     if has(0, b"QFI\xfb") {
@@ -165,7 +167,7 @@ mod tests {
         super::detect(head, ImageType::WholeDisk)
     }
 
-    /// `marks` at their places in zeros.
+    /// Returns zeros with each of `marks` at its offset.
     fn head(marks: &[(usize, &[u8])]) -> Vec<u8> {
         let mut head = vec![0; HEAD_BYTES];
         for (at, mark) in marks {

@@ -1,6 +1,7 @@
-//! [`Glance`]: images that are named by their id or name in OpenStack's image service.
+//! [`Glance`]: images that are named by their ID or name in OpenStack's image service.
 //!
-//! The source is Glance's API v2: `GET /v2/images/{id}` says what an image is, `GET /v2/images/{id}/file` is its file.
+//! Uses Glance's API v2: `GET /v2/images/{id}` returns the metadata of an image, and
+//! `GET /v2/images/{id}/file` its data.
 
 use super::checksum::{Algorithm, Checksum};
 use super::error::ImageError;
@@ -19,9 +20,10 @@ use uuid::Uuid;
 /// Largest description of an image; usual ones have 2 KB, and a property has up to 64 KB.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
-/// Most images of one name that are read in one list. Each may need a request for its members.
+/// Maximum number of images with the same name in one listing. Each may need a request for its
+/// members.
 const NAMESAKES_MAX: usize = 100;
-/// Ids that a refusal lists: enough to see the mistake.
+/// Number of IDs that the error for an ambiguous name lists.
 const SHOWN_MAX: usize = 3;
 
 /// The image service, and a client for it.
@@ -31,7 +33,7 @@ pub struct Glance {
     web: Web,
 }
 
-/// What Glance says of an image. Other properties are the users'.
+/// The fields of Glance's image metadata that baton uses.
 #[derive(Deserialize)]
 struct Record {
     id: Uuid,
@@ -73,16 +75,18 @@ struct Member {
 
 /// An image that may be fetched.
 pub(crate) struct Found {
-    /// What would have to be written into `instance_info` for the same image.
+    /// The equivalent of describing the image in `instance_info`.
     pub(super) spec: ImageSpec,
-    /// The client that Glance lets in.
+    /// A client that is authenticated at Glance.
     pub(super) web: Web,
-    /// The file system that its boot loader has to find (`rootfs_uuid`, as Ironic reads it for software RAID).
+    /// The UUID of the root file system for the boot loader (`rootfs_uuid`, which Ironic reads for
+    /// software RAID).
     pub(crate) root: Option<Box<str>>,
 }
 
 impl Glance {
-    /// The service of this login. `options` are those of image servers, but for what an operator's own service differs in.
+    /// Creates a client for `service`. `options` are those for image servers, adjusted for a
+    /// service that the operator trusts.
     #[must_use]
     pub fn new(service: Arc<dyn Service>, options: WebOptions) -> Self {
         Self {
@@ -91,7 +95,7 @@ impl Glance {
         }
     }
 
-    /// Looks an image up for the project that has named it.
+    /// Looks up an image on behalf of `tenant`, the project that named it.
     pub(super) async fn find(
         &self,
         image: &GlanceImage,
@@ -99,7 +103,7 @@ impl Glance {
     ) -> Result<Found, ImageError> {
         let access = self.access(None).await?;
         match self.find_with(&access, image, tenant).await {
-            // Tokens can end before their time.
+            // A token can be revoked before it expires.
             Err(error) if error.is_unauthorized() => {
                 let access = self.access(Some(access)).await?;
                 self.find_with(&access, image, tenant).await
@@ -141,7 +145,7 @@ impl Glance {
                 source: ImageSource::Web(address(access, &format!("/{}/file", record.id))?),
                 checksum: ChecksumSource::Given(checksum),
                 image_type: record.image_type(),
-                // `ami` says that it is a partition image, and nothing of its format.
+                // `ami` marks a partition image and does not specify a format.
                 format: record.disk_format.filter(|format| **format != *"ami"),
             },
             web: self.web.with_access(access),
@@ -149,8 +153,8 @@ impl Glance {
         })
     }
 
-    /// The one image of this name. Any project can give any name to its images and offer them to the community, so those of
-    /// strangers never count, whatever the node.
+    /// Finds the single usable image with this name. Images of unrelated projects never count, for
+    /// any node, because any project can publish a community image under any name.
     async fn named(
         &self,
         access: &Access,
@@ -195,7 +199,8 @@ impl Glance {
         name: &str,
         filter: &str,
     ) -> Result<Option<Vec<Record>>, WebError> {
-        // Without `eq:`, Glance takes what stands before a colon in the name for an operator.
+        // Without `eq:`, Glance would parse the text before a colon in the name as a filter
+        // operator.
         let query = format!(
             "?name=eq:{}&status=active&limit={NAMESAKES_MAX}{filter}",
             escape(name)
@@ -204,9 +209,9 @@ impl Glance {
         Ok((next.is_none() && images.len() <= NAMESAKES_MAX).then_some(images))
     }
 
-    /// Only the public images of this name, and those of `tenant` and of the login. An administrator's
-    /// list has those of all projects, so any project can fill it. Shared ones are left out: Glance
-    /// cannot list them for another project.
+    /// Lists only the public images with this name, and those of `tenant` and of baton's own
+    /// project. An administrator's listing includes all projects, so any project could flood it.
+    /// Shared images are left out, because Glance cannot list them for another project.
     async fn list_without_strangers(
         &self,
         access: &Access,
@@ -256,7 +261,8 @@ impl Glance {
         if *record.visibility == *"public" {
             return Ok(true);
         }
-        // What the project of the login has is there for all machines, as in Ironic (`service_utils.is_image_available`).
+        // Images of baton's own project are available to all machines, as in Ironic
+        // (`service_utils.is_image_available`).
         let ours = access.project.as_deref();
         let may =
             |project: &str| ours == Some(project) || tenant.0.iter().any(|own| **own == *project);
@@ -290,7 +296,7 @@ impl Record {
         }
     }
 
-    /// The strongest one that is known here. `checksum` is MD5.
+    /// Returns the strongest supported checksum. The field `checksum` is MD5.
     fn checksum(&self) -> Option<Checksum> {
         let strong = self.os_hash_value.as_deref().and_then(Checksum::parse);
         let algorithm = self.os_hash_algo.as_deref();
@@ -300,7 +306,8 @@ impl Record {
     }
 }
 
-/// The address of something below `images`. The catalog may name the version or not.
+/// Returns the URL of `path` below `/v2/images`. The catalog URL may or may not end with the
+/// version.
 fn address(access: &Access, path: &str) -> Result<WebAddress, WebError> {
     let base = access.url.trim_end_matches('/');
     let base = base.strip_suffix("/v2").unwrap_or(base);

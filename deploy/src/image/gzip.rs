@@ -1,8 +1,9 @@
-//! [`GzipWriter`]: packs a disk so that stretches of zeros, most of what a disk has, cost next to nothing.
+//! [`GzipWriter`]: compresses a disk image so that runs of zeros, which make up most of a disk,
+//! cost almost nothing.
 //!
-//! The content is packed in pieces of 1 MiB that do not refer to one another. So a piece of zeros is packed once and written
-//! again and again, and several pieces are packed at a time, one on each core. Together they are one ordinary gzip file
-//! (RFC 1952), as the agent's HTTP library unpacks it.
+//! The content is compressed in independent pieces of 1 MiB. A piece of zeros is therefore
+//! compressed once and reused, and several pieces are compressed in parallel. Together they form
+//! one ordinary gzip file (RFC 1952), which the agent's HTTP library decompresses.
 
 use crc32fast::Hasher as Crc32;
 use data_encoding::HEXLOWER;
@@ -11,17 +12,17 @@ use sha2::{Digest as _, Sha256};
 use std::io::{self, Write};
 use std::thread;
 
-/// Content of a piece.
+/// Uncompressed size of a piece.
 const PIECE_BYTES: usize = 1 << 20;
-/// Pieces that are packed at a time, each by a thread of its own. More would only help an image whose source is faster than
-/// four cores pack, which is a local file.
+/// Number of pieces that are compressed in parallel, one thread each. More would help only if the
+/// source is faster than four cores, which is true only for local files.
 const PIECES: usize = 4;
 /// Fixed head: deflate, no name, no time, fastest compression, any system (RFC 1952 §2.3).
 const HEAD: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255];
 /// A last block without content (RFC 1951 §3.2.4).
 const END: [u8; 5] = [1, 0, 0, 0xff, 0xff];
 
-/// Packs what is written to it into `out`, and makes the checksum of the unpacked content on the way.
+/// Compresses its input into `out`, and computes the checksum of the uncompressed content.
 pub(super) struct GzipWriter<W> {
     out: W,
     waiting: Vec<u8>,
@@ -31,16 +32,16 @@ pub(super) struct GzipWriter<W> {
     zeros: Packed,
 }
 
-/// A packed piece.
+/// A compressed piece.
 #[derive(Clone)]
 struct Packed {
     bytes: Vec<u8>,
     crc: Crc32,
 }
 
-/// What went through.
+/// Size and checksum of the uncompressed content.
 pub(super) struct Content {
-    /// Size before packing.
+    /// Uncompressed size.
     pub(super) bytes: u64,
     /// Its SHA-256, in lower-case digits.
     pub(super) sha256: Box<str>,
@@ -59,7 +60,7 @@ impl<W: Write> GzipWriter<W> {
         })
     }
 
-    /// Packs what waits.
+    /// Compresses and writes the buffered input.
     fn pack_waiting(&mut self) -> io::Result<()> {
         let Self {
             waiting,
@@ -97,7 +98,7 @@ impl<W: Write> GzipWriter<W> {
         Ok(())
     }
 
-    /// Ends the file.
+    /// Writes the remaining input and the gzip trailer.
     pub(super) fn finish(mut self) -> io::Result<(W, Content)> {
         self.pack_waiting()?;
         self.out.write_all(&END)?;
@@ -128,7 +129,7 @@ impl<W: Write> Write for GzipWriter<W> {
     }
 }
 
-/// Packs one piece so that it ends on a whole byte and can be followed by any other.
+/// Compresses one piece so that it ends on a byte boundary and can be followed by any other piece.
 fn pack(piece: &[u8]) -> io::Result<Packed> {
     let mut crc = Crc32::new();
     crc.update(piece);
@@ -140,7 +141,7 @@ fn pack(piece: &[u8]) -> io::Result<Packed> {
         deflate
             .compress_vec(&piece[from..], &mut bytes, FlushCompress::Full)
             .map_err(io::Error::other)?;
-        // Room that is left over means that nothing is held back.
+        // Unused capacity means that the compressor has flushed all its output.
         if bytes.len() < bytes.capacity() {
             break;
         }

@@ -1,4 +1,5 @@
-//! What happens to the bytes of an image: checked, counted, packed, stored. Runs on a thread that may block.
+//! The import of an image into the store: verifies, compresses and stores it. Must run on a thread
+//! that may block.
 
 use super::checksum::{Algorithm, Checksum, Digester};
 use super::compression::Compression;
@@ -13,37 +14,37 @@ use std::io::{self, BufReader, Read, Seek as _, Write};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// Bytes that are moved at a time.
+/// Size of the copy buffer.
 const STEP_BYTES: usize = 256 << 10;
 
-/// One image on its way into the store.
+/// The parameters for importing one image into the store.
 #[derive(Clone)]
 pub(super) struct Intake {
     pub(super) store: Arc<Store>,
-    /// What the store will know it by.
+    /// The key of the image in the store.
     pub(super) key: Box<str>,
-    /// For messages.
+    /// The name of the image in messages.
     pub(super) image: Box<str>,
     pub(super) expected: Option<Checksum>,
     pub(super) declared: Option<Box<str>>,
     pub(super) image_type: ImageType,
     pub(super) permitted: Arc<[Box<str>]>,
-    /// Most bytes of the source, and of the disk that is in it.
+    /// Maximum size of the source, and of the disk that it contains.
     pub(super) bytes_max: u64,
-    /// Whether qcow2 images are unpacked here, as far as possible.
+    /// Whether qcow2 images are converted to raw on the conductor where possible.
     pub(super) force_raw: bool,
-    /// Nobody waits any more.
+    /// Cancelled when no caller waits for the image any more.
     pub(super) cancelled: CancellationToken,
 }
 
 impl Intake {
-    /// Takes the image in.
+    /// Imports the image from `source`.
     pub(super) fn run(&self, mut source: impl Read) -> Result<Arc<Stored>, ImageError> {
         let head = self.head(&mut source)?;
         let Some(compression) = Compression::of(&head) else {
             return self.take(head, source);
         };
-        // The checksum is that of the file as it is published, so nothing is unpacked before it is known to be the right one.
+        // The checksum is that of the compressed file, so verify it before decompressing anything.
         let mut packed = self.store.draft().map_err(|error| self.stopped(&error))?;
         self.copy_checked(head.chain(source), &mut packed)?;
         let mut file = packed.reader().map_err(|error| self.stopped(&error))?;
@@ -80,7 +81,8 @@ impl Intake {
         let draft = self.store.draft().map_err(|error| self.stopped(&error))?;
         let packing = GzipWriter::new(draft);
         let mut packing = packing.map_err(|error| self.stopped(&error))?;
-        // What is packed gets a SHA-256 anyway; a second one would take as long as the packing.
+        // `GzipWriter` computes a SHA-256 anyway, and a second one would take as long as the
+        // compression.
         let expected = self.expected.as_ref();
         if expected.is_none_or(|expected| expected.algorithm == Algorithm::Sha256) {
             self.copy(source, &mut packing, |_| ())?;
@@ -106,7 +108,8 @@ impl Intake {
         };
         let file = original.reader().map_err(|error| self.stopped(&error))?;
         let mut disk = Qcow2::open(file, self.bytes_max).map_err(|reason| self.refused(&reason))?;
-        // What cannot be unpacked here, the machine unpacks, and the other way round.
+        // Only the agent can convert zstd images, and only the conductor can convert images with
+        // subclusters. For the rest, `force_raw` decides.
         if disk.is_zstd() || !self.force_raw && !disk.is_extended() {
             let label = Label {
                 key: self.key.clone(),
@@ -213,7 +216,7 @@ impl Intake {
     }
 }
 
-/// Whether an image of this format may be written. The error is fit to follow "it is ".
+/// Checks that the format matches the declared one and is permitted. The error completes "it is ".
 pub(super) fn check_format(
     format: Format,
     declared: Option<&str>,
@@ -234,7 +237,7 @@ pub(super) fn check_format(
     Ok(())
 }
 
-/// Writes to a file and makes a checksum.
+/// Writes to a draft and updates a checksum.
 struct Tee<'a>(&'a mut Draft, &'a mut Sha256);
 
 impl Write for Tee<'_> {

@@ -18,7 +18,7 @@ pub struct Layout {
 impl Layout {
     pub(super) fn read(instance_info: &Json) -> Result<Self, ImageError> {
         let info = instance_info.to_map();
-        // Nova writes numbers and truth values as text.
+        // Nova writes numbers and booleans as strings.
         let text = |key: &str| match info.get(key)? {
             Value::Null => None,
             Value::String(text) => {
@@ -62,7 +62,8 @@ impl Layout {
                 "it is no name of a file system, such as ext4",
             )
         } else if layout.preserve_ephemeral && layout.ephemeral_mb == 0 {
-            // The agent counts partitions, and would take the one that is to be kept for another.
+            // The agent identifies partitions by position, and would mistake the partition to be
+            // preserved for another one.
             (
                 "preserve_ephemeral",
                 "it needs the ephemeral_gb of the last deployment",
@@ -73,7 +74,8 @@ impl Layout {
         Err(ImageError::invalid(key, reason))
     }
 
-    /// Whether an image of this size fits. The agent notices it only after it has erased the disk.
+    /// Checks that an image of this size fits the root partition. The agent would notice only after
+    /// erasing the disk.
     pub(super) fn check_room(&self, bytes: u64) -> Result<(), ImageError> {
         if bytes > self.root_mb << 20 {
             let reason = format!("the image needs at least {} GiB", bytes.div_ceil(1 << 30));

@@ -1,14 +1,16 @@
-//! Checksum files: `SHA256SUMS`, `CHECKSUM`, `image.raw.sha256` and all their relatives.
+//! Parses checksum files such as `SHA256SUMS`, `CHECKSUM` and `image.raw.sha256`.
 //!
-//! Lines are `digits  name`, `digits *name`, `name digits` or `ALGORITHM (name) = digits`; names may have folders before them;
-//! everything else (comments, signatures) is passed over.
+//! Lines are `digits  name`, `digits *name`, `name digits` or `ALGORITHM (name) = digits`, and
+//! names may include folders. All other lines, such as comments and signatures, are ignored.
 
 use super::checksum::{Algorithm, Checksum};
 
-/// Finds the checksum of the file that has one of these `paths`: the address may be that of a redirect.
+/// Finds the checksum of the file with one of these `paths`. There are several paths if the URL was
+/// redirected.
 ///
-/// One name may be in several folders, so the line counts whose end agrees with most folders of the path. A list with a single file
-/// needs no name. If the file is in the list several times, `wanted` decides, else the strongest algorithm.
+/// The same name may occur in several folders, so the line whose name shares the most trailing
+/// components with the path wins. In a list with a single file, the name need not match. If the
+/// file is listed with several algorithms, `wanted` is used, or else the strongest.
 pub(super) fn find(
     text: &str,
     paths: &[String],
@@ -51,7 +53,7 @@ pub(super) fn find(
             best(&mut lines.iter())
                 .ok_or_else(|| "it holds no checksum of that algorithm".to_owned())
         }
-        // Ironic's words.
+        // The message is Ironic's.
         Some(_) => Err(format!(
             "Checksum file does not contain name {}",
             names.join(" or ")
@@ -63,14 +65,14 @@ fn last(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
-/// How many parts of two paths agree, from the end on.
+/// Returns the number of equal trailing components of two paths.
 fn common_end(path: &str, other: &str) -> usize {
     let pairs = path.rsplit('/').zip(other.rsplit('/'));
     let same = pairs.take_while(|(one, other)| one == other && !one.is_empty());
     same.count()
 }
 
-/// A checksum and the name beside it, which is empty for a lone checksum.
+/// Parses a line into a checksum and a file name, which is empty if the line has only a checksum.
 fn read_line(line: &str) -> Option<(Checksum, &str)> {
     let line = line.trim();
     if line.starts_with('#') {
@@ -82,7 +84,8 @@ fn read_line(line: &str) -> Option<(Checksum, &str)> {
         .split_once(char::is_whitespace)
         .and_then(|(digits, name)| Some((name, Checksum::parse(digits)?)))
     {
-        // The names of all other forms may hold anything, also what another form begins with.
+        // Try `digits name` before the other forms, because a name may contain anything, including
+        // their syntax.
         found
     } else if let Some((head, tail)) = line.rsplit_once('=') {
         // `SHA256 (name) = digits`, and without spaces as openssl prints it.

@@ -1,4 +1,5 @@
-//! Images that lie on the conductor: only below allowed paths, and only what lies there itself.
+//! Opens images in the conductor's file system. Only files whose real path is below an allowed path
+//! are accepted.
 
 use crate::store::is_store_file;
 use rustix::fs::{Mode, OFlags};
@@ -8,10 +9,11 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-/// Where no image is, whatever `file_url_allowed_paths` says: files there are devices, or tell of the conductor itself.
+/// Directories that are forbidden regardless of `file_url_allowed_paths`, because they contain
+/// devices or information about the conductor's host.
 const NEVER: &[&str] = &["/dev", "/sys", "/proc", "/boot", "/etc", "/run"];
 
-/// Opens an image. The answer is the same whether a forbidden file exists or not.
+/// Opens an image. The error is the same whether a forbidden file exists or not.
 pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
     let forbidden = || {
         let allowed: Vec<_> = allowed
@@ -23,7 +25,7 @@ pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
             allowed.join(", ")
         )
     };
-    // A link may lead out of the allowed path, so the path counts that it ends in.
+    // A symbolic link may lead out of the allowed path, so check the resolved path.
     let real = path.canonicalize().map_err(|_| forbidden())?;
     let is_allowed = allowed
         .iter()
@@ -36,7 +38,7 @@ pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
     let file = rustix::fs::open(&real, flags, Mode::empty())
         .map_err(|error| io::Error::from(error).to_string())?;
     let file = File::from(file);
-    // A link may have been put on the way since then.
+    // A component of the path may have been replaced by a symbolic link since the check.
     let opened = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()));
     if opened.is_ok_and(|opened| opened != real) {
         return Err(forbidden());
@@ -48,7 +50,8 @@ pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
     Ok(file)
 }
 
-/// Tells one state of a file from any other, so that an unchanged file is read once: its place, size and times.
+/// Returns a fingerprint of the file (device, inode, size and times), so that an unchanged file is
+/// imported only once.
 pub(crate) fn identity(file: &File) -> io::Result<String> {
     let metadata = file.metadata()?;
     Ok(format!(
@@ -90,7 +93,7 @@ mod tests {
             assert_eq!(try_open(&path), Err(refusal.clone()), "{}", path.display());
         }
         assert!(try_open(&inside).is_err());
-        // A file below `/dev` that is nobody else's.
+        // A file below `/dev` that belongs to this test.
         let device = tempfile::tempdir_in("/dev/shm").unwrap();
         fs::write(device.path().join("a"), "a").unwrap();
         let allowed = [device.path().to_owned()];

@@ -1,8 +1,9 @@
-//! Disk images: found, checked, unpacked and packed once for all machines that want them.
+//! Disk images: located, verified, converted and compressed once for all machines that need them.
 //!
-//! `ImageSpec` is what a user wrote, and never changes. [`Image`] is what follows from it on this conductor: a file that
-//! the agent writes to a disk byte by byte, compressed, with a checksum of its own. The store knows an image by its checksum
-//! and its `Scope`, so the mirrors, signed addresses and machines of one project share one download.
+//! `ImageSpec` is the user's description and never changes. [`Image`] is the result on this
+//! conductor: a compressed file with its own checksum, which the agent writes to a disk byte for
+//! byte. The store key of an image consists of its checksum and its `Scope`, so all mirrors, signed
+//! URLs and machines of one project share one download.
 
 mod checksum;
 mod compression;
@@ -49,7 +50,7 @@ use uuid::Uuid;
 /// Largest checksum file; that of a whole distribution has 100 KB.
 const LISTING_BYTES_MAX: usize = 4 << 20;
 
-/// What the operator allows.
+/// The configured limits and options for images.
 #[derive(Clone, Debug)]
 pub struct ImageRules {
     /// `[conductor]file_url_allowed_paths`.
@@ -58,16 +59,19 @@ pub struct ImageRules {
     pub permitted_formats: Arc<[Box<str>]>,
     /// `[agent]allow_md5_checksum`.
     pub allow_md5: bool,
-    /// `[DEFAULT]force_raw_images`: qcow2 images are unpacked here. Otherwise the machine does it, in its memory.
+    /// `[DEFAULT]force_raw_images`: whether qcow2 images are converted to raw on the conductor.
+    /// Otherwise the agent converts them in the machine's memory.
     pub force_raw: bool,
-    /// `image_size_max`: most bytes of an image, and of the disk in it.
+    /// `image_size_max`: maximum size of an image, and of the disk in it.
     pub bytes_max: u64,
-    /// `[DEFAULT]image_download_concurrency`: images that are fetched at a time. Each takes some 15 MiB of memory.
+    /// `[DEFAULT]image_download_concurrency`: number of concurrent image downloads. Each needs
+    /// about 15 MiB of memory.
     pub concurrency: usize,
 }
 
 impl Default for ImageRules {
-    /// Ironic's. The largest disk is 1 TiB: zeros are read at 0.5 GB/s, so it is half an hour's work.
+    /// Returns Ironic's defaults. The largest disk is 1 TiB, which takes half an hour because zeros
+    /// are read at 0.5 GB/s.
     fn default() -> Self {
         Self {
             allowed_paths: vec!["/var/lib/ironic".into()],
@@ -90,7 +94,8 @@ impl ImageRules {
     }
 }
 
-/// An image that is ready to be written. Its file stays on this conductor for as long as somebody holds this.
+/// An image that is ready to be written. Its file is not evicted from the store while this value
+/// exists.
 #[derive(Clone, Debug)]
 pub struct Image {
     stored: Arc<Stored>,
@@ -113,19 +118,19 @@ impl Image {
         self.layout.as_ref()
     }
 
-    /// Names its content in URLs, whoever has deployed it.
+    /// Returns the name of the content in URLs, which does not depend on the scope.
     #[must_use]
     pub fn key(&self) -> &str {
         &self.name
     }
 
-    /// SHA-256 of what the agent gets after it has undone the compression.
+    /// SHA-256 of the content after the agent has decompressed it.
     #[must_use]
     pub fn sha256(&self) -> &str {
         &self.stored.label().sha256
     }
 
-    /// Bytes that the agent gets.
+    /// Size of the content after the agent has decompressed it.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.stored.label().bytes
@@ -145,7 +150,8 @@ impl Image {
     }
 }
 
-/// The key of an image in the store, and its declared format: a wrong one fails the download.
+/// The store key of an image and its declared format. The format is part of the key because a wrong
+/// one fails the download.
 type FlightKey = (Box<str>, Option<Box<str>>);
 
 /// Prepares images.
@@ -161,7 +167,8 @@ pub struct Images {
 }
 
 impl Images {
-    /// Images from `web`, from Glance, from registries, and from this conductor's own files, kept in `store`.
+    /// Creates a preparer that keeps images in `store`. They come from `web`, Glance, registries or
+    /// local files.
     #[must_use]
     pub fn new(
         web: Web,
@@ -181,16 +188,18 @@ impl Images {
         }
     }
 
-    /// Has the image of a node ready: at once if it is in the store, else after it was fetched, checked and packed. Whoever asks for an
-    /// image that is on its way waits for the same one. Dropping the last of these calls ends the work.
+    /// Returns the image of a node: immediately if it is in the store, otherwise after it has been
+    /// downloaded, verified and compressed. Concurrent calls for the same image share one download,
+    /// which is cancelled when the last of them is dropped.
     ///
     /// # Errors
-    /// See [`ImageError`]. Everybody who waited gets the same.
+    /// See [`ImageError`]. All callers that share a download get the same error.
     pub async fn prepare(&self, node: &NodeRecord) -> Result<Image, ImageError> {
         let wish = ImageWish::read(node.id, &node.instance_info, &self.rules)?;
         let attempt = || Box::pin(self.prepare_wish(&wish, node));
         match attempt().await {
-            // A token may end while an image waits for its turn, or before a broken transfer goes on.
+            // A token may expire while the download is queued, or before an interrupted transfer
+            // resumes.
             Err(error) if error.is_unauthorized() && !matches!(wish, ImageWish::Described(_)) => {
                 attempt().await
             }
@@ -220,7 +229,7 @@ impl Images {
         Ok(Image { layout, ..image })
     }
 
-    /// The file that a wish means now, and the client that gets it.
+    /// Resolves the request to a file, and returns the client that can download it.
     async fn locate(
         &self,
         wish: &ImageWish,
@@ -252,9 +261,10 @@ impl Images {
         }
     }
 
-    /// Where Glance has a kernel or ramdisk, and the client that it lets in.
+    /// Returns an authenticated client and the URL for a kernel or ramdisk in Glance.
     pub(crate) async fn find_boot_file(&self, id: Uuid) -> Result<(Web, WebAddress), ImageError> {
-        // What is booted must be for everybody, since whoever may change a node could name any image.
+        // A boot file must be available to all projects, because anybody who may change a node
+        // could name any image.
         let found = self
             .find_in_glance(&GlanceImage::Id(id), &Tenant::nobody())
             .await?;
@@ -264,7 +274,7 @@ impl Images {
         }
     }
 
-    /// What Glance knows of the image that a node names.
+    /// Looks up the Glance image that a node names, with the rights of the project that named it.
     pub(crate) async fn find_for_node(
         &self,
         image: &GlanceImage,
@@ -277,7 +287,7 @@ impl Images {
         self.find_in_glance(image, &tenant).await
     }
 
-    /// What Glance knows of an image.
+    /// Looks up an image in Glance with the rights of `tenant`.
     async fn find_in_glance(
         &self,
         image: &GlanceImage,
@@ -306,12 +316,13 @@ impl Images {
                 return Err(ImageError::invalid("image_checksum", "it is missing"));
             }
         };
-        // What was checked as one type must not be found as the other.
+        // An image that was validated as one type must not be found as the other.
         let key = match spec.image_type {
             ImageType::WholeDisk => key,
             ImageType::Partition => format!("part-{key}"),
         };
-        // Unpacked and original images may lie side by side after a change of the option.
+        // After a change of `force_raw`, the store may hold both the converted and the original
+        // image.
         let name: Box<str> = if self.rules.force_raw {
             key
         } else {
@@ -338,7 +349,8 @@ impl Images {
         self.store.get(key).map(Image::new)
     }
 
-    /// The same content may have been stored for somebody who described it rightly.
+    /// Checks the declared format again, because the image may have been stored for another request
+    /// that declared it correctly.
     fn check_declared(&self, spec: &ImageSpec, image: Image) -> Result<Image, ImageError> {
         let declared = spec.format.as_deref();
         let format = Format::of_name(&image.stored.label().kind).unwrap_or(Format::Mbr);
@@ -363,7 +375,7 @@ impl Images {
         if found.is_err()
             && let ImageSource::Web(image) = &spec.source
         {
-            // `…/latest` may lead to the name that is in the list.
+            // A URL such as `…/latest` may redirect to the name that is in the checksum file.
             let mut paths = self.web.get(image, true).await?.paths;
             paths.dedup();
             found = listing::find(&text, &paths, algorithm);
@@ -452,7 +464,8 @@ impl Images {
         })
     }
 
-    /// Names a file by its state, so that it is read again only after a change.
+    /// Derives a store key from the file's metadata, so that the file is imported again only after
+    /// a change.
     fn file_key(&self, path: &std::path::Path) -> Result<String, ImageError> {
         let identity = local::identity(&self.open(path)?).map_err(|error| ImageError::File {
             path: path.display().to_string().into(),
@@ -464,7 +477,7 @@ impl Images {
         ))
     }
 
-    /// Runs what touches the disk on a thread that may block.
+    /// Runs disk I/O on a thread that may block.
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T, ImageError> + Send + 'static,
@@ -481,7 +494,7 @@ impl Images {
     }
 }
 
-/// An image in messages.
+/// Returns the name of an image for messages.
 fn name(source: &ImageSource) -> Box<str> {
     match source {
         ImageSource::Web(address) => address.to_string().into(),

@@ -1,8 +1,9 @@
-//! [`Qcow2`]: reads the content of a qcow2 image from its start to its end.
+//! [`Qcow2`]: reads the content of a qcow2 image sequentially.
 //!
-//! The source is QEMU's `docs/interop/qcow2.txt`. Nothing but the file itself is ever read: an image that refers to another
-//! file (a backing file, an external data file) is refused, since that file would be one of the conductor's. Whatever the
-//! tables say, a read costs at most two clusters of memory and the reader comes to its end.
+//! The source is QEMU's `docs/interop/qcow2.txt`. Only the image file itself is read. An image that
+//! refers to a backing file or an external data file is refused, because that would be a file of
+//! the conductor. Whatever the tables contain, a read needs at most two clusters of memory and the
+//! reader terminates.
 
 #![deny(clippy::indexing_slicing)]
 
@@ -13,25 +14,26 @@ use std::io::{self, Read, Seek, SeekFrom};
 const L1_BYTES_MAX: u64 = 32 << 20;
 /// Cluster sizes that QEMU allows, as powers of two.
 const CLUSTER_BITS: std::ops::RangeInclusive<u32> = 9..=21;
-/// Where a cluster or a table is, in an entry.
+/// Mask of the file offset of a cluster or table in an entry.
 const OFFSET_MASK: u64 = 0x00ff_ffff_ffff_fe00;
 /// Bit of a second-level entry: the cluster is compressed.
 const COMPRESSED: u64 = 1 << 62;
 /// Bit of a second-level entry: the cluster reads as zeros, whatever is in it.
 const ZEROS: u64 = 1;
-/// Incompatible features: counts of references may be wrong, which no reader uses.
+/// The first of the incompatible feature bits: reference counts may be wrong, which does not matter
+/// for reading.
 const DIRTY: u64 = 1;
 const CORRUPT: u64 = 1 << 1;
 const EXTERNAL_DATA: u64 = 1 << 2;
 const COMPRESSION_TYPE: u64 = 1 << 3;
 const EXTENDED_L2: u64 = 1 << 4;
 
-/// Parts of a cluster that can be allocated each by itself, with extended second-level entries.
+/// With extended second-level entries, a cluster has 2^5 subclusters that are allocated separately.
 const SUBCLUSTER_BITS: u32 = 5;
-/// The smallest clusters with such parts, as a power of two.
+/// The smallest cluster size with subclusters, as a power of two.
 const EXTENDED_BITS_MIN: u32 = 14;
 
-/// How to get rid of a feature that is not read here.
+/// Advice for an image with an unsupported feature.
 const CONVERT: &str = "convert it with `qemu-img convert -O qcow2`";
 
 /// The content of an image, read in order.
@@ -39,17 +41,17 @@ pub(super) struct Qcow2<R> {
     file: R,
     file_bytes: u64,
     cluster_bits: u32,
-    /// Second-level entries have a second half, which tells about parts of their cluster.
+    /// Whether second-level entries have a second half, with the subcluster bitmaps.
     is_extended: bool,
-    /// Compressed clusters are packed with zstd, for which there is no decoder here.
+    /// Whether compressed clusters use zstd, which this reader cannot decode.
     is_zstd: bool,
     /// Size of the disk.
     size: u64,
     l1: Vec<u64>,
-    /// The second-level table that is in use, and the entry of the first that it is for.
+    /// The cached second-level table. `l2_for` is its index in the first-level table.
     l2: Vec<u64>,
     l2_for: Option<u64>,
-    /// The last compressed cluster, unpacked, and where on the disk it is.
+    /// The last compressed cluster, decompressed. `unpacked_for` is its cluster number on the disk.
     unpacked: Vec<u8>,
     unpacked_for: Option<u64>,
     position: u64,
@@ -66,7 +68,8 @@ struct Header {
 }
 
 impl<R: Read + Seek> Qcow2<R> {
-    /// Reads header and first table. The error says what is wrong with the image, fit to follow "it is ".
+    /// Reads the header and the first-level table. The error describes the image and completes "it
+    /// is ".
     pub(super) fn open(mut file: R, size_max: u64) -> Result<Self, String> {
         let damaged = |what: &str| format!("a damaged qcow2 image ({what})");
         let file_bytes = file
@@ -86,7 +89,8 @@ impl<R: Read + Seek> Qcow2<R> {
             ));
         }
         let l1_bytes = 8 * u64::from(header.l1_entries);
-        // Each entry stands for a table of one cluster, whose entries stand for a cluster each.
+        // Each first-level entry points to a table of one cluster, and each entry of that table to
+        // one data cluster.
         let entry_bits = 3 + u32::from(header.is_extended);
         let spans = header
             .size
@@ -120,7 +124,8 @@ impl<R: Read + Seek> Qcow2<R> {
         self.size
     }
 
-    /// Whether its clusters have parts. The deploy agent refuses such images (oslo.utils `QcowInspector`).
+    /// Whether the image has subclusters. The deploy agent refuses such images (oslo.utils
+    /// `QcowInspector`).
     pub(super) const fn is_extended(&self) -> bool {
         self.is_extended
     }
@@ -134,7 +139,8 @@ impl<R: Read + Seek> Qcow2<R> {
         1 << self.cluster_bits
     }
 
-    /// A table of big-endian numbers. It must lie in the file, so a small file cannot ask for much memory.
+    /// Reads a table of big-endian numbers. It must be inside the file, so a small file cannot
+    /// cause a large allocation.
     fn table(&mut self, offset: u64, bytes: u64) -> io::Result<Vec<u64>> {
         if offset
             .checked_add(bytes)
@@ -152,8 +158,9 @@ impl<R: Read + Seek> Qcow2<R> {
             .collect())
     }
 
-    /// The second-level entry of a cluster; 0 for one that was never written. The second number has a bit for each part of the
-    /// cluster that is in the file, and in its upper half one for each that reads as zeros.
+    /// Returns the second-level entry of a cluster (0 if it was never written) and its subcluster
+    /// bitmap. The lower half of the bitmap marks allocated subclusters, and the upper half those
+    /// that read as zeros.
     fn entry(&mut self, cluster: u64) -> io::Result<(u64, u64)> {
         let l2_bits = self.cluster_bits - 3 - u32::from(self.is_extended);
         let (outer, inner) = (cluster >> l2_bits, cluster & ((1 << l2_bits) - 1_u64));
@@ -179,7 +186,7 @@ impl<R: Read + Seek> Qcow2<R> {
         Ok((entry, if entry & ZEROS == 0 { all } else { all << 32 }))
     }
 
-    /// Unpacks the compressed cluster that `entry` tells of.
+    /// Decompresses the cluster that `entry` points to.
     fn unpack(&mut self, entry: u64) -> io::Result<()> {
         // The low bits are the offset, the rest counts the further sectors that the data touches.
         if self.is_zstd {

@@ -1,8 +1,8 @@
-//! [`Scope`]: who shares a download.
+//! [`Scope`]: the set of users that share a download.
 //!
-//! A checksum is no secret, so it gives no right to an image. Each scope has to download an image from
-//! its own source once, and neither waits for the download of another scope nor gets its error. The
-//! store then keeps equal content once.
+//! A checksum is not secret, so knowing it gives no right to an image. Each scope must download an
+//! image from its own source once, and never waits for the download of another scope or gets its
+//! error. The store still keeps equal content only once.
 
 use crate::web::WebAddress;
 use baton_model::authority::authors;
@@ -11,27 +11,28 @@ use data_encoding::HEXLOWER;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-/// See the module. `None` is the scope of the operator.
+/// Identifies the users that share a download. `None` is the scope of the operator.
 pub(super) struct Scope(Option<String>);
 
 impl Scope {
     /// For a local file without a checksum, which is opened at each deployment.
     pub(super) const OPERATOR: Self = Self(None);
 
-    /// For a source that a user has described: the project that has named it, and all that could have
-    /// written its checksum.
+    /// Returns the scope for a source that a user described: the project that named it, and all
+    /// projects that could have written its checksum.
     pub(super) fn of_projects(node: &NodeRecord) -> Self {
         let tenant = authors::of_image(node).0;
         let is_operator = tenant.is_empty() && node.owner.is_none() && node.lessee.is_none();
         Self((!is_operator).then(|| json!([tenant, node.owner, node.lessee]).to_string()))
     }
 
-    /// For one image of Glance, which is asked at each deployment who may use it.
+    /// Returns the scope of one Glance image. Access is checked with Glance at each deployment.
     pub(super) fn of_glance(file: &WebAddress) -> Self {
         Self(Some(file.path()))
     }
 
-    /// The key in the store of the image with this name. The operator's are those of released versions.
+    /// Returns the store key of the image with this name. Keys in the operator's scope are the
+    /// plain names, for compatibility with released versions.
     pub(super) fn key(&self, name: &str) -> Box<str> {
         match &self.0 {
             None => name.into(),

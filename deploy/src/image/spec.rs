@@ -1,7 +1,8 @@
-//! [`ImageWish`]: what a user wants written, read from `instance_info` and checked without asking anybody.
+//! [`ImageWish`]: the image that a user requests, parsed from `instance_info` and validated without
+//! any network request.
 //!
-//! `instance_info` is only read. Ironic writes the converted image's checksum and the redirect's target back into it, and the
-//! next rebuild fails.
+//! `instance_info` is never modified. Ironic writes the converted image's checksum and the
+//! redirect's target back into it, which makes the next rebuild fail.
 
 use super::ImageRules;
 use super::checksum::{Algorithm, Checksum};
@@ -17,14 +18,15 @@ use std::fmt;
 use std::path::PathBuf;
 use uuid::Uuid;
 
-/// What a user wants written.
+/// The image that a user requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ImageWish {
-    /// The image that the user describes.
+    /// A URL or file, with the checksum and format that the user gives.
     Described(ImageSpec),
-    /// An image of Glance, which knows its checksum and format, and its type unless the user names one.
+    /// An image in Glance, which provides its checksum and format, and its type unless the user
+    /// gives one.
     Glance(GlanceImage, Option<ImageType>),
-    /// An image of a container registry, which knows its checksum.
+    /// An image in a container registry, which provides its checksum.
     Registry(Reference, ImageType),
 }
 
@@ -36,10 +38,10 @@ pub(crate) enum GlanceImage {
 }
 
 impl GlanceImage {
-    /// Longest name that Glance takes.
+    /// Maximum length of a name in Glance.
     const NAME_CHARS_MAX: usize = 255;
 
-    /// `None` for addresses and paths.
+    /// Parses an ID or name. Returns `None` for other URLs and for paths.
     fn read(source: &str) -> Option<Self> {
         let is_bare = !source.contains(":/") && !source.starts_with('/');
         let name = source
@@ -64,11 +66,11 @@ impl fmt::Display for GlanceImage {
 pub(crate) struct ImageSpec {
     /// Where the image is.
     pub(crate) source: ImageSource,
-    /// What it must be.
+    /// The source of the expected checksum.
     pub(crate) checksum: ChecksumSource,
     /// `image_disk_format`, if given.
     pub(crate) format: Option<Box<str>>,
-    /// What it is written to.
+    /// Whether the image is a whole disk or a partition.
     pub(crate) image_type: ImageType,
 }
 
@@ -82,7 +84,7 @@ pub(crate) enum ImageSource {
 }
 
 impl ImageSource {
-    /// Its path, whose end checksum files name.
+    /// Returns the path, for matching against the names in checksum files.
     pub(super) fn path(&self) -> String {
         match self {
             Self::Web(address) => address.path(),
@@ -91,19 +93,19 @@ impl ImageSource {
     }
 }
 
-/// What an image must be.
+/// The source of an image's expected checksum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ChecksumSource {
-    /// This.
+    /// The checksum is given directly.
     Given(Checksum),
-    /// What a checksum file says.
+    /// The checksum is listed in a checksum file.
     Listed {
         /// The checksum file.
         address: WebAddress,
-        /// The algorithm, where the file has several.
+        /// The algorithm to use if the file has several.
         algorithm: Option<Algorithm>,
     },
-    /// Whatever is in the file, for files of the operator's own.
+    /// There is no checksum, which is allowed for the operator's local files.
     Unknown,
 }
 
@@ -111,7 +113,7 @@ impl ImageWish {
     /// Reads the keys `image_*` of `instance_info`.
     ///
     /// # Errors
-    /// What is missing, wrong or not supported yet, with Ironic's words where it has some.
+    /// A key is missing, invalid or not supported yet. The messages are Ironic's where it has one.
     pub(crate) fn read(
         node: NodeId,
         instance_info: &Json,
@@ -147,7 +149,7 @@ impl ImageWish {
         }
         let image_type = match image_type {
             Some(named) => named,
-            // Ironic takes an image with a kernel of its own for a partition image.
+            // Ironic treats an image with its own kernel as a partition image.
             None if info.text("kernel")?.or(info.text("ramdisk")?).is_some() => {
                 ImageType::Partition
             }
@@ -168,7 +170,7 @@ impl ImageWish {
 struct Info<'a>(&'a Map<String, Value>);
 
 impl<'a> Info<'a> {
-    /// A text without the blanks around it; `None` if there is none.
+    /// Returns the trimmed string, or `None` if it is missing or empty.
     fn text(&self, key: &'static str) -> Result<Option<&'a str>, ImageError> {
         match self.0.get(key) {
             None | Some(Value::Null) => Ok(None),
@@ -244,7 +246,8 @@ fn read_checksum(
             });
         }
     };
-    // `image_checksum` has its own algorithm, whatever stands beside it.
+    // `image_os_hash_algo` does not apply to `image_checksum`, whose length determines its
+    // algorithm.
     let algorithm = algorithm.filter(|_| key == "image_os_hash_value");
     if WebAddress::is_meant(text) {
         let address = WebAddress::parse(text).map_err(|reason| ImageError::invalid(key, reason))?;

@@ -1,4 +1,4 @@
-//! El Torito: how firmware finds what to boot on a CD.
+//! El Torito: the boot catalog, through which firmware finds the boot loaders of a CD.
 
 use super::{Place, SECTOR};
 
@@ -30,7 +30,7 @@ impl BootFiles<'_> {
             let mut head = [0; 32];
             if number == 0 {
                 (head[0], head[1], head[30], head[31]) = (1, *platform, 0x55, 0xaa);
-                // All words together are zero.
+                // The checksum makes the 16-bit words of this entry sum to zero.
                 let words = head
                     .as_chunks::<2>()
                     .0
@@ -55,7 +55,7 @@ fn entry(platform: u8, place: Place) -> [u8; 32] {
     let sectors = match platform {
         // ISOLINUX loads the rest of itself.
         BIOS => 4,
-        // Firmware takes 0 for everything up to the end of the CD.
+        // Firmware interprets 0 as everything up to the end of the CD.
         _ => u16::try_from(place.bytes.div_ceil(512)).unwrap_or(0),
     };
     let mut entry = [0; 32];
@@ -74,7 +74,7 @@ pub(super) fn record(catalog: u32) -> Vec<u8> {
     sector
 }
 
-/// ISOLINUX with the table that tells it where it is (`mkisofs -boot-info-table`).
+/// Returns ISOLINUX patched with the table of its own location (`mkisofs -boot-info-table`).
 pub(super) fn with_info_table(loader: &[u8], descriptor: u32, place: Place) -> Vec<u8> {
     let mut loader = loader.to_vec();
     let mut sum: u32 = 0;

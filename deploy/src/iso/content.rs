@@ -1,4 +1,4 @@
-//! [`Extents`]: a large file made of pieces that lie elsewhere, readable from any place.
+//! [`Extents`]: a large virtual file with random access, assembled from buffers and stored files.
 
 use super::SECTOR;
 use crate::store::Stored;
@@ -49,7 +49,7 @@ impl From<Vec<u8>> for Content {
     }
 }
 
-/// A piece and its place.
+/// A piece of content and its byte offset.
 #[derive(Clone, Debug)]
 pub(crate) struct Section {
     start: u64,
@@ -63,7 +63,7 @@ impl Section {
     }
 }
 
-/// Pieces in the order of their places, with zeros between them.
+/// Sections sorted by offset. The gaps between them read as zeros.
 #[derive(Clone, Debug)]
 pub(crate) struct Extents {
     sections: Arc<[Section]>,
@@ -77,7 +77,7 @@ impl Extents {
         Self { sections, bytes }
     }
 
-    /// Size of the whole.
+    /// Returns the total size.
     pub(crate) const fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -100,7 +100,8 @@ pub(crate) struct Reader {
 impl Read for Reader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let (at, Extents { sections, bytes }) = (self.position, &self.extents);
-        // The last piece that begins here or before; what follows it is its own bytes, then zeros.
+        // Find the last section that starts at or before the position. Past its end, the gap reads
+        // as zeros.
         let next = sections.partition_point(|section| section.start <= at);
         let piece = next.checked_sub(1).and_then(|last| sections.get(last));
         let piece = piece.filter(|piece| at < piece.start + piece.content.bytes());

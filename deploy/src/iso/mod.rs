@@ -1,10 +1,12 @@
 //! A small writer of ISO 9660 file systems, for config drives and boot media.
 //!
-//! What it makes is an [`Extents`]: the few sectors that describe the files, and references to the files themselves. So a boot
-//! medium of 500 MB costs some KB, can be read from anywhere, and has the same bytes on every conductor: nothing in it depends
-//! on the time or on the machine.
+//! The result is an [`Extents`]: the few sectors of metadata, and references to the files
+//! themselves. A boot medium of 500 MB therefore needs only some KB of memory and supports random
+//! access. It has the same bytes on every conductor, because nothing in it depends on the time or
+//! the host.
 //!
-//! Sources: ECMA-119 (ISO 9660), the Joliet specification, SUSP and RRIP 1.10 (Rock Ridge), El Torito 1.0.
+//! Sources: ECMA-119 (ISO 9660), the Joliet specification, SUSP and RRIP 1.10 (Rock Ridge), El
+//! Torito 1.0.
 
 #![expect(
     clippy::cast_possible_truncation,
@@ -25,7 +27,8 @@ use tree::{Naming, Tree};
 pub(super) const SECTOR: usize = 2048;
 /// The first volume descriptor (ECMA-119 §6.2.1).
 const FIRST_DESCRIPTOR: u32 = 16;
-/// 2000-01-01 00:00:00 UTC, as §8.4.26.1 and §9.1.5 write it. Files must not depend on the time of their making.
+/// 2000-01-01 00:00:00 UTC, in the formats of §8.4.26.1 and §9.1.5. A fixed date keeps the image
+/// reproducible.
 const LONG_DATE: &[u8; 17] = b"2000010100000000\0";
 const SHORT_DATE: [u8; 7] = [100, 1, 1, 0, 0, 0, 0];
 
@@ -36,19 +39,19 @@ pub(crate) struct IsoFile {
     pub(crate) content: Content,
 }
 
-/// What is to be written.
+/// The description of a file system to build.
 pub(crate) struct Iso<'a> {
     /// The volume label, at most 16 characters.
     pub(crate) label: &'a str,
     /// The files. No two paths may differ only in case or in special characters.
     pub(crate) files: Vec<IsoFile>,
-    /// Which of them machines boot.
+    /// The boot loaders among `files`, for a bootable medium.
     pub(crate) boot: Option<BootFiles<'a>>,
-    /// Empty sectors at the end: drives read ahead.
+    /// Number of empty sectors at the end, because drives read ahead.
     pub(crate) padding: u32,
 }
 
-/// Where a file begins.
+/// The first sector and the size of a file or folder.
 #[derive(Clone, Copy, Default)]
 struct Place {
     sector: u32,
@@ -56,7 +59,7 @@ struct Place {
 }
 
 impl Iso<'_> {
-    /// Lays everything out. The error is fit for a message to the operator.
+    /// Lays out the file system. The error is a message for the operator.
     pub(crate) fn build(self) -> Result<Extents, String> {
         let paths: Vec<&str> = self.files.iter().map(|file| &*file.path).collect();
         let mut trees = [
@@ -64,7 +67,7 @@ impl Iso<'_> {
             Tree::new(&paths, Naming::Joliet)?,
         ];
 
-        // Descriptors: both trees, the end, and the boot record.
+        // One descriptor for each of the two trees, the terminator, and the boot record if any.
         let descriptors = 3 + u32::from(self.boot.is_some());
         let mut next = Cursor(FIRST_DESCRIPTOR + descriptors);
         let catalog = self.boot.as_ref().map(|_| next.take(SECTOR));

@@ -1,4 +1,4 @@
-//! What the writer makes, as other programs read it.
+//! Tests the writer's output, partly by reading it with other programs.
 
 #![expect(clippy::cast_possible_truncation, reason = "the files are small")]
 
@@ -57,7 +57,7 @@ fn names_that_would_be_one_are_refused() {
     assert!(iso(vec![file(&"a".repeat(65), "")]).is_err());
 }
 
-/// Many files, so that a folder has several sectors; and both ways in which other programs read names.
+/// Uses enough files for a folder of several sectors, and checks both Rock Ridge and Joliet names.
 #[test]
 fn other_programs_find_every_file() {
     let names: Vec<String> = (0..60)

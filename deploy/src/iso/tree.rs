@@ -1,14 +1,16 @@
-//! [`Tree`]: the folders and names of a file system, in one of its two spellings.
+//! [`Tree`]: the directory tree of a file system, in one of its two naming schemes.
 //!
-//! The plain tree has short names in capitals and, as Rock Ridge, the real ones beside them: Linux and GRUB read those. The
-//! Joliet tree has the real names in UCS-2, for Windows. Both lead to the same files.
+//! The plain tree has short upper-case names, with the real names in Rock Ridge entries, which
+//! Linux and GRUB read. The Joliet tree has the real names in UCS-2, for Windows. Both trees point
+//! to the same files.
 
 use super::{Place, SECTOR, SHORT_DATE, both16, both32};
 
-/// Longest name. The record of a file has room for 255 bytes, with its name in it twice.
+/// Maximum length of a name. The directory record of a file has at most 255 bytes and contains the
+/// name twice.
 const NAME_MAX: usize = 64;
 
-/// How names are spelled.
+/// The encoding of names.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Naming {
     /// Capitals, digits and underscores, with Rock Ridge.
@@ -18,7 +20,7 @@ pub(super) enum Naming {
 }
 
 impl Naming {
-    /// A text of a descriptor, filled up with blanks to `bytes`.
+    /// Encodes a text field of a descriptor, padded with spaces to `bytes`.
     pub(super) fn text(self, text: &str, bytes: usize) -> Vec<u8> {
         let mut field: Vec<u8> = match self {
             Self::Iso => text.bytes().collect(),
@@ -34,7 +36,7 @@ impl Naming {
         field
     }
 
-    /// A name as a record has it (ECMA-119 §7.5, §7.6).
+    /// Encodes a name for a directory record (ECMA-119 §7.5, §7.6).
     fn identifier(self, name: &str, is_folder: bool) -> Vec<u8> {
         if self == Self::Joliet {
             return name.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -58,7 +60,7 @@ impl Naming {
 }
 
 struct Folder<'a> {
-    /// Its names from the root on; empty for the root.
+    /// The path components from the root; empty for the root.
     path: Vec<&'a str>,
     identifier: Vec<u8>,
     parent: usize,
@@ -78,7 +80,7 @@ enum Target {
     File(usize),
 }
 
-/// The tree. Parents stand before their children, and siblings in the order of their names.
+/// A directory tree. In `folders`, parents precede their children, and siblings are sorted by name.
 pub(super) struct Tree<'a> {
     naming: Naming,
     folders: Vec<Folder<'a>>,
@@ -175,7 +177,7 @@ impl<'a> Tree<'a> {
         self.naming
     }
 
-    /// Gives every folder its sectors.
+    /// Allocates the sectors of every folder.
     pub(super) fn place(
         &mut self,
         mut take: impl FnMut(usize) -> Result<u32, String>,
@@ -191,7 +193,8 @@ impl<'a> Tree<'a> {
         Ok(())
     }
 
-    /// Size of a folder: records never cross the border of a sector. It depends on names alone, so no file needs a place yet.
+    /// Returns the size of a folder, whose records never cross a sector boundary. The size depends
+    /// only on names, so it is known before files are allocated.
     fn folder_bytes(&self, number: usize) -> usize {
         let mut end: usize = 0;
         for record in self.folder_records(number, &[]) {
@@ -203,7 +206,7 @@ impl<'a> Tree<'a> {
         end.next_multiple_of(SECTOR)
     }
 
-    /// All folders with their sectors.
+    /// Returns the first sector and the directory records of each folder.
     pub(super) fn records(&self, places: &[Place]) -> Vec<(u32, Vec<u8>)> {
         let folders = self.folders.iter().enumerate().map(|(number, folder)| {
             let mut bytes: Vec<u8> = Vec::new();

@@ -1,6 +1,7 @@
-//! [`Container`]: a place in an object store, Swift or S3, for logs of agents and for config drives.
+//! [`Container`]: a container in Swift or a folder in S3, for agent logs and config drives.
 //!
-//! baton only writes there, and signs addresses for reading. It never lists or deletes: objects expire in the store.
+//! baton only uploads objects and signs URLs for reading them. It never lists or deletes objects;
+//! they expire in the store.
 
 mod refusal;
 mod s3;
@@ -19,14 +20,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use swift::Swift;
 
-/// Time for one object with all its requests. A client of the API waits meanwhile, and proxies give up after a minute; the largest
-/// config drive needs 3 MB/s.
+/// Timeout for all requests of one upload. An API client waits meanwhile, and proxies time out
+/// after a minute. The largest config drive needs 3 MB/s.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The login at a service of OpenStack, and how to trust that service.
+/// The login at an OpenStack service, and the TLS configuration for it.
 pub type Trusted = (Arc<dyn Service>, ClientConfig);
 
-/// See the module.
+/// A container in Swift or a folder in an S3 bucket.
 pub(crate) struct Container(Kind);
 
 enum Kind {
@@ -35,10 +36,10 @@ enum Kind {
 }
 
 impl Container {
-    /// A container of Swift. It is created when it is needed.
+    /// Returns a Swift container, which is created on first use.
     ///
     /// # Errors
-    /// There is no login.
+    /// No login for Swift is configured.
     pub(crate) fn in_swift(login: Option<Trusted>, name: &str) -> Result<Self, String> {
         let (service, tls) = login.ok_or("baton has no login at Swift; set [swift]")?;
         Ok(Self(Kind::Swift(Swift {
@@ -48,15 +49,16 @@ impl Container {
         })))
     }
 
-    /// A folder in the bucket of `[s3]`.
+    /// Returns a folder in the bucket of `[s3]`.
     ///
     /// # Errors
-    /// What is wrong with the options.
+    /// The options are incomplete or invalid.
     pub(crate) fn in_s3(options: &S3Section, name: &str) -> Result<Self, String> {
         Ok(Self(Kind::S3(S3::new(options, name)?)))
     }
 
-    /// Stores an object. Swift deletes it after `lifetime`, unless that is zero; in S3 the rules of the bucket decide.
+    /// Stores an object. Swift deletes it after `lifetime`, unless that is zero; in S3 the rules of
+    /// the bucket decide.
     pub(crate) async fn put(
         &self,
         name: &str,
@@ -70,7 +72,8 @@ impl Container {
         }
     }
 
-    /// Stores an object, and gives the address at which it can be read without a login during its `lifetime`.
+    /// Stores an object, and returns a signed URL at which it can be read without a login during
+    /// its `lifetime`.
     pub(crate) async fn share(
         &self,
         name: &str,

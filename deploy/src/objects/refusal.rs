@@ -1,9 +1,9 @@
-//! What an operator can do about a refusal of an object store.
+//! Advice for the operator when an object store refuses a request.
 
 use crate::web::is_busy;
 use hyper::StatusCode;
 
-/// `section` has the options of the store.
+/// Returns the advice for `status`. `section` is the configuration section of the store.
 pub(super) fn remedy(status: StatusCode, section: &str) -> String {
     if is_busy(status) {
         "try again later".to_owned()

@@ -1,4 +1,5 @@
-//! [`S3`]: a folder in a bucket. Each request is a presigned address (AWS Signature Version 4, query parameters).
+//! [`S3`]: a folder in a bucket. Each request is a presigned address (AWS Signature Version 4,
+//! query parameters).
 
 use super::refusal::remedy;
 use crate::net::{escape, printable};
@@ -15,11 +16,11 @@ use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 use std::time::Duration;
 
-/// How long the address of an upload is good: as much as S3 lets clocks differ.
+/// Validity of the signed URL for an upload: the clock skew that S3 tolerates.
 const UPLOAD_LIFETIME: Duration = Duration::from_secs(900);
-/// Largest refusal that is read; usual ones have up to 3 KB.
+/// Maximum size of an error body that is read; typical ones have up to 3 KB.
 const REFUSAL_BYTES_MAX: usize = 16 << 10;
-/// Longest code of a refusal; those of AWS have up to 50 characters.
+/// Maximum length of an error code; those of AWS have up to 50 characters.
 const CODE_CHARS_MAX: usize = 64;
 
 pub(super) struct S3 {
@@ -71,7 +72,7 @@ impl S3 {
         if status.is_success() {
             return Ok(());
         }
-        // Only its code: the rest may repeat the signature.
+        // Report only the error code, because the rest may repeat the signature.
         let refusal = answer.read(REFUSAL_BYTES_MAX).await.unwrap_or_default();
         let refusal = String::from_utf8_lossy(&refusal);
         let code = refusal

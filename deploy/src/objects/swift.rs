@@ -1,4 +1,5 @@
-//! [`Swift`]: a container in OpenStack's object store (Object Storage API v1, and its middleware `tempurl`).
+//! [`Swift`]: a container in OpenStack's object store (Object Storage API v1, and its middleware
+//! `tempurl`).
 
 use super::refusal::remedy;
 use crate::net::escape;
@@ -26,7 +27,8 @@ impl Swift {
         content: Bytes,
         lifetime: Duration,
     ) -> Result<(), String> {
-        // Each time, since somebody may have deleted the container. One that exists stays as it is.
+        // Create the container every time, because it may have been deleted. The request is
+        // idempotent.
         self.send(&self.web, Method::PUT, &[&self.container], Bytes::new())
             .await?;
         let web = match lifetime.as_secs() {
@@ -38,7 +40,8 @@ impl Swift {
             .map(drop)
     }
 
-    /// The address at which an object can be read without a login, until this second of Unix time.
+    /// Returns a URL at which an object can be read without a login until `until`, in seconds of
+    /// Unix time.
     pub(super) async fn temp_url(&self, name: &str, until: i64) -> Result<WebAddress, String> {
         let (account, head) = self
             .send(&self.web, Method::HEAD, &[], Bytes::new())
@@ -52,7 +55,7 @@ impl Swift {
         )?;
         let object = below(account.expose(), &[&self.container, name])?;
         let path = object.path();
-        // Swift does not see what a proxy has before the version.
+        // Swift does not see a proxy's path prefix before the version, so it is not signed.
         let path = percent_decode_str(&path[path.find("/v1/").unwrap_or(0)..]).decode_utf8_lossy();
         let signature = HEXLOWER.encode(&sign(key.as_bytes(), &format!("GET\n{until}\n{path}")));
         Ok(WebAddress::parse(&format!(
@@ -60,7 +63,7 @@ impl Swift {
         ))?)
     }
 
-    /// A request that must succeed, with a second token if the first has ended before its time.
+    /// Sends a request and fails unless it succeeds. After a 401, retries once with a new token.
     async fn send(
         &self,
         web: &Web,

@@ -1,4 +1,4 @@
-//! [`Served`]: a body that is read while it is sent, and that counts what has left.
+//! [`Served`]: a response body that is streamed from a reader and reports its progress.
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
@@ -8,37 +8,37 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::task::JoinHandle;
 
-/// Bytes that are read at a time. A connection has one such piece in memory.
+/// Size of one read. Each connection holds one such buffer.
 const PIECE_BYTES: usize = 256 << 10;
 
 type Source = Box<dyn Read + Send>;
 
-/// The body of an answer.
+/// The body of a response.
 pub struct Served {
     state: State,
     /// Bytes that are still to be sent.
     left: u64,
     sent: u64,
-    /// Told what was sent, again and again, and once more at the end.
+    /// Called with the total bytes sent after each piece, and once more when the body is dropped.
     tell: Option<Box<dyn FnMut(u64, bool) + Send>>,
 }
 
 enum State {
     Idle(Source),
-    /// On a thread that may block.
+    /// A read is in progress on a blocking thread.
     Reading(JoinHandle<(Source, io::Result<Bytes>)>),
     Over,
 }
 
 impl Served {
-    /// A short answer.
+    /// Creates a body from a short text.
     pub(super) fn text(text: impl Into<Bytes>) -> Self {
         let text = text.into();
         let left = text.len() as u64;
         Self::new(Box::new(io::Cursor::new(text)), left)
     }
 
-    /// The first `bytes` that `source` gives.
+    /// Creates a body from the first `bytes` bytes of `source`.
     pub(super) fn new(source: Source, bytes: u64) -> Self {
         Self {
             state: if bytes == 0 {
@@ -52,7 +52,7 @@ impl Served {
         }
     }
 
-    /// Has `tell` called with the bytes that have left, and whether they were the last ones.
+    /// Sets a callback that gets the total bytes sent, and whether the transfer has ended.
     pub(super) fn telling(mut self, tell: impl FnMut(u64, bool) + Send + 'static) -> Self {
         self.tell = Some(Box::new(tell));
         self

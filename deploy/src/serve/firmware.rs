@@ -1,5 +1,5 @@
-//! Firmware for BMCs. It is fetched like a kernel, so the rules for images say from where. A BMC gets the bytes that were checked,
-//! or nothing.
+//! Serves firmware to BMCs. It is fetched like a kernel, so the same rules restrict its sources. A
+//! BMC gets exactly the bytes that were verified, or an error.
 
 use super::{Files, Refusal, Served, StoredReader};
 use crate::background;
@@ -16,13 +16,14 @@ use std::io::{self, Read as _};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::OnceCell;
 
-/// Checksums that are remembered: a dozen files for each of twenty models.
+/// Maximum number of cached checksums: a dozen files for each of twenty models.
 const CHECKSUMS_MAX: usize = 256;
 
-/// The SHA-256 of a file, and the number of digits of another checksum.
+/// The SHA-256 of a file, and the length in digits of the requested checksum, which identifies its
+/// algorithm.
 type ChecksumKey = (Box<str>, usize);
 
-/// Checksums of files, so that a thousand updates read their file once.
+/// A cache of checksums, so that a thousand updates read their file only once.
 #[derive(Default)]
 pub(super) struct Checksums(Mutex<BTreeMap<ChecksumKey, Arc<OnceCell<String>>>>);
 
@@ -57,7 +58,7 @@ fn digest<D: Digest>(stored: Arc<Stored>) -> io::Result<String> {
     }
 }
 
-/// The checksum that has so many digits.
+/// Computes the checksum whose length is `digits`: SHA-1, SHA-512, or else SHA-256.
 async fn checksum(stored: Arc<Stored>, digits: usize) -> Result<String, String> {
     let make = match digits {
         40 => digest::<sha1::Sha1>,
@@ -107,7 +108,7 @@ impl Files {
         })
     }
 
-    /// What a BMC would get at this address.
+    /// Opens the firmware file that is served at `address`.
     pub(crate) async fn open_firmware(&self, address: &str) -> Result<Served, String> {
         let offered = || {
             let mut parts = address.rsplit('/').skip(2);
@@ -129,7 +130,8 @@ impl Files {
         ))
     }
 
-    /// Firmware that this conductor or another one has checked.
+    /// Returns the firmware that this or another conductor has verified, downloading it again if
+    /// necessary.
     pub(super) async fn firmware(
         &self,
         source: &FirmwareSource,

@@ -1,4 +1,5 @@
-//! [`HttpLoader`]: iPXE for UEFI HTTP boot. It is the same for all machines, and no secret.
+//! [`HttpLoader`]: serves the iPXE binary for UEFI HTTP boot. It is the same for all machines and
+//! needs no key.
 
 use super::Served;
 use baton_config::sections::PxeSection;

@@ -1,12 +1,14 @@
-//! What machines and their BMCs fetch from a conductor: boot media, scripts, kernels, images, config drives.
+//! Serves files to machines and their BMCs: boot media, scripts, kernels, images and config drives.
 //!
-//! No state of this host decides what is answered: [`Attempts`] tells it from the node's record, so any conductor can answer,
-//! also after a takeover. The URLs of what a machine boots contain the attempt's key. An iPXE script gives that to whoever
-//! knows a MAC address, so image and config drive have another key, which only the agent gets.
+//! Responses do not depend on state of this host. [`Attempts`] derives them from the node's record,
+//! so any conductor can respond, also after a takeover. The URLs of boot files contain the
+//! attempt's key. Anybody who knows a MAC address can get that key from the iPXE script, so the
+//! image and the config drive have a separate key, which only the agent gets.
 //!
-//! Each fetch is reported while it lasts, since it is the first sign that a machine boots at all.
+//! The progress of each download is reported, because it is the first sign that a machine boots at
+//! all.
 //!
-//! This is a handler, not a listener: it takes requests that somebody else has accepted.
+//! This module is only a request handler; the listener is elsewhere.
 
 mod body;
 mod firmware;
@@ -40,44 +42,49 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Boot media that are remembered. Each has 60 KB, and a BMC reads one in hundreds of requests.
+/// Maximum number of cached boot media. Each needs 60 KB, and a BMC reads one in hundreds of
+/// requests.
 const MEDIA_MAX: usize = 1000;
-/// How long a medium is remembered after its last request. A BMC that is silent for so long has ended its boot.
+/// How long a medium stays cached after its last request. After that time without requests, the
+/// boot has ended.
 const MEDIUM_AGE_MAX: Duration = Duration::from_secs(3600);
-/// Bytes between two reports of one transfer: a second's worth on a good network.
+/// Bytes between two progress reports of one transfer: about a second on a fast network.
 const REPORT_BYTES: u64 = 64 << 20;
-/// Network cards that one machine may name.
+/// Maximum number of MAC addresses in one request.
 const MACS_MAX: usize = 32;
 
-/// One attempt to boot a machine and to write to it: all that it may fetch.
+/// One attempt to boot and deploy a machine, with all files that the machine may fetch.
 #[derive(Clone, Debug)]
 pub struct Attempt {
-    /// The machine.
+    /// The node of the machine.
     pub node: NodeId,
     /// `name` of the node, for the metadata of its config drive.
     pub name: Option<Box<str>>,
-    /// What stands in the URLs of what it boots: at least 128 random bits as letters, digits, hyphens and underscores.
+    /// The key in the URLs of boot files: at least 128 random bits as letters, digits, hyphens and
+    /// underscores.
     pub key: Box<str>,
-    /// The keys that open its image and config drive; the agent is given the first. None unless it is a deployment.
+    /// The keys in the URLs of the image and the config drive. The agent gets the first one. Empty
+    /// except during a deployment.
     pub agent_keys: Vec<Secret<Box<str>>>,
-    /// What it boots.
+    /// The kernel and ramdisk to boot.
     pub ramdisk: RamdiskFiles,
-    /// What its agent is told.
+    /// The boot parameters of the agent.
     pub parameters: Parameters,
-    /// Its config drive.
+    /// The config drive, if there is one.
     pub config_drive: Option<ConfigDrive>,
 }
 
-/// What nodes may fetch, from their records.
+/// Looks up in the node records which files a machine may fetch.
 pub trait Attempts: Send + Sync {
     /// The running attempt of a node.
     fn find(&self, node: NodeId) -> BoxFuture<'_, Option<Attempt>>;
     /// The record of a node, which names its image.
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>>;
-    /// The attempt of the node that owns a port with one of these addresses (`aa:bb:cc:dd:ee:ff`), if it boots over the
-    /// network now.
+    /// The attempt of the node that owns a port with one of these addresses (`aa:bb:cc:dd:ee:ff`),
+    /// if it boots over the network now.
     fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>>;
-    /// The script of that node, if its instance boots from a volume; or why there is none now.
+    /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
+    /// a volume. `Err` has the reason why the script is not available now.
     fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
     /// The firmware that the BMC of a node may fetch with this key.
     fn firmware(&self, _: NodeId, _key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
@@ -85,7 +92,7 @@ pub trait Attempts: Send + Sync {
     }
 }
 
-/// What is fetched.
+/// The kinds of files that are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Item {
     /// The machine's iPXE script.
@@ -105,7 +112,7 @@ pub enum Item {
 }
 
 impl Item {
-    /// The word for messages.
+    /// Returns the name for messages.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -120,18 +127,18 @@ impl Item {
     }
 }
 
-/// A fetch, as it goes on. A BMC makes hundreds of them for one medium.
+/// The progress of one download. A BMC makes hundreds of downloads for one medium.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fetch {
-    /// The machine whose file it is.
+    /// The node that the file belongs to.
     pub node: NodeId,
-    /// The file.
+    /// The kind of file.
     pub item: Item,
-    /// Who asks: the machine, its BMC, or a proxy.
+    /// The address of the client: the machine, its BMC, or a proxy.
     pub peer: IpAddr,
-    /// Where the part that was asked for begins.
+    /// The offset at which the requested range begins.
     pub start: u64,
-    /// Bytes of it that have left.
+    /// Bytes of the range that have been sent.
     pub sent: u64,
     /// Size of the whole file as it is sent.
     pub bytes: u64,
@@ -139,13 +146,14 @@ pub struct Fetch {
     pub is_over: bool,
 }
 
-/// Told of every fetch. Called while an answer is sent, so it must not block.
+/// A callback for the progress of downloads. It is called while a response is sent, so it must not
+/// block.
 pub type Watch = Arc<dyn Fn(Fetch) + Send + Sync>;
 
 /// Boot media by machine and key, with the time of their last request.
 type Media = BTreeMap<(NodeId, Box<str>), (Extents, Instant)>;
 
-/// Answers machines and BMCs.
+/// The handler for the requests of machines and BMCs.
 pub struct Files {
     web: Web,
     boots: Boots,
@@ -153,12 +161,13 @@ pub struct Files {
     attempts: Arc<dyn Attempts>,
     watch: Watch,
     media: Mutex<Media>,
-    /// By the key of the boot: one may outlast its deployment, and must not serve the next.
+    /// Running image preparations, by the key of the attempt. A preparation may outlast its
+    /// deployment, and the next deployment must not join it.
     preparations: Flights<Box<str>, Result<Image, ImageError>>,
     checksums: firmware::Checksums,
 }
 
-/// Why there is no file: the status, and words for whoever looks at a machine's console.
+/// An error response: the status, and a message that may appear on the machine's console.
 struct Refusal(StatusCode, String);
 
 /// A file as it will be sent.
@@ -168,14 +177,15 @@ struct Sendable {
     /// Size as it is sent.
     bytes: u64,
     encoding: Option<&'static str>,
-    /// Whether a part of it can be sent. One of a file that is packed or unpacked on the way means something else to each side.
+    /// Whether range requests are supported. They are not for compressed files, because client and
+    /// server could disagree on whether offsets refer to the compressed data.
     has_parts: bool,
-    /// Reads from a place on.
+    /// Opens a reader at the given offset.
     open: Box<dyn FnOnce(u64) -> Box<dyn Read + Send> + Send>,
 }
 
 impl Files {
-    /// A handler.
+    /// Creates a handler.
     #[must_use]
     pub fn new(
         web: Web,
@@ -196,7 +206,8 @@ impl Files {
         }
     }
 
-    /// The path of an attempt's file, to be put behind this conductor's address. An image is named by [`Image::key`].
+    /// Returns the path of an attempt's file, to be appended to this conductor's URL. An image is
+    /// named by [`Image::key`].
     #[must_use]
     pub fn path(attempt: &Attempt, item: Item, image: Option<&Image>) -> String {
         let Attempt { node, key, .. } = attempt;
@@ -216,7 +227,7 @@ impl Files {
         }
     }
 
-    /// Answers a request. `peer` is who sent it.
+    /// Handles a request from the client `peer`.
     pub async fn serve<B>(&self, peer: IpAddr, request: &Request<B>) -> Response<Served> {
         let answer = match *request.method() {
             Method::GET | Method::HEAD => self.answer(peer, request).await,
@@ -297,7 +308,8 @@ impl Files {
             ["images", name] if is_agent => {
                 let record = self.attempts.record(node).ok_or_else(gone)?;
                 let image = self.image(&attempt, record).await?;
-                // A name or tag means another image by now; the step is begun again.
+                // The name or tag now refers to another image. The 404 makes the conductor start
+                // the step again.
                 if image.key() != *name {
                     return Err(gone());
                 }
@@ -370,8 +382,9 @@ impl Files {
         response
     }
 
-    /// The image that a node names. Behind a virtual address this may not be its conductor, and has to
-    /// download it first. That goes on when the agent stops waiting, since it will ask again.
+    /// Returns the image of a node. Behind a virtual IP address, this conductor may not be the
+    /// node's owner and may have to download the image first. The download continues if the agent
+    /// disconnects, because the agent will retry.
     async fn image(&self, attempt: &Attempt, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
         let mut is_new = false;
         let preparation = self.preparations.join(attempt.key.clone(), || {
@@ -386,7 +399,7 @@ impl Files {
         image.map_err(|error| Refusal(StatusCode::BAD_GATEWAY, error.to_string()))
     }
 
-    /// The script of the machine with these cards.
+    /// Responds with the iPXE script of the machine whose MAC addresses are in `query`.
     async fn script(&self, peer: IpAddr, query: &str) -> Result<Response<Served>, Refusal> {
         let macs: Vec<Box<str>> = query
             .split('&')
@@ -399,7 +412,7 @@ impl Files {
             return match self.attempts.volume_script(&macs).await {
                 None => Ok(text(NOTHING_TO_BOOT)),
                 Some(Ok(script)) => Ok(text(script)),
-                // The first script asks again.
+                // The first script retries the request.
                 Some(Err(why)) => Err(Refusal(StatusCode::SERVICE_UNAVAILABLE, why)),
             };
         };
@@ -421,8 +434,8 @@ impl Files {
         Ok(response)
     }
 
-    /// The medium of an attempt, made at its first request. It stays the same while a BMC reads it, whatever happens to the
-    /// files that it was made from.
+    /// Returns the medium of an attempt, which is built at the first request. It stays the same
+    /// while a BMC reads it, even if its source files change.
     async fn medium(&self, attempt: &Attempt) -> Result<Extents, Refusal> {
         let name = (attempt.node, attempt.key.clone());
         if let Some((medium, used)) = self.media().get_mut(&name) {
@@ -443,7 +456,7 @@ impl Files {
                 .map(|(name, _)| name.clone());
             oldest.and_then(|oldest| media.remove(&oldest));
         }
-        // Two first requests at once make the same medium; the first one stays.
+        // Concurrent first requests build the same medium; the first one is kept.
         let (medium, _) = media.entry(name).or_insert((medium, now));
         Ok(medium.clone())
     }
@@ -452,7 +465,7 @@ impl Files {
         self.media.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The text of a config drive, as the agent takes it.
+    /// Returns the config drive in the agent's format.
     async fn config_drive(&self, attempt: &Attempt) -> Result<Option<Bytes>, Refusal> {
         let broken = |reason: String| Refusal(StatusCode::BAD_GATEWAY, reason);
         let work: Box<dyn FnOnce() -> _ + Send> = match attempt.config_drive.clone() {
@@ -501,7 +514,8 @@ fn medium(medium: Extents) -> Sendable {
     }
 }
 
-/// A file of the store. One that is packed is sent so to whoever says that he can unpack it, as the agent does.
+/// Prepares a file of the store for sending. A compressed file is sent compressed to clients that
+/// accept gzip, as the agent does.
 fn stored(item: Item, stored: Arc<Stored>, accepts_gzip: bool) -> Sendable {
     let is_packed = stored.label().coding == Coding::Gzip;
     let unpack = is_packed && !accepts_gzip;
@@ -553,7 +567,8 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
     })
 }
 
-/// Reports a fetch at its first bytes, every so often, and at its end.
+/// Returns a callback that reports a download at its first bytes, every `REPORT_BYTES`, and at its
+/// end.
 fn reporter(mut fetch: Fetch, watch: Watch) -> impl FnMut(u64, bool) + Send + 'static {
     let mut next = 0;
     move |sent, is_over| {

@@ -2,18 +2,19 @@
 
 use std::ops::Range;
 
-/// What part of a file is asked for.
+/// The requested part of a file.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
-    /// All of it. Also for what cannot be read, as RFC 9110 §14.2 says, and for several parts at once.
+    /// The whole file. Also used for a malformed header, as RFC 9110 §14.2 specifies, and for
+    /// multiple ranges.
     Whole,
-    /// This part.
+    /// One range of bytes.
     Part(Range<u64>),
-    /// A part that lies beyond the end.
+    /// A range beyond the end of the file.
     Nothing,
 }
 
-/// Reads the header for a file of this size.
+/// Parses the header for a file of size `bytes`.
 pub(super) fn read(header: Option<&str>, bytes: u64) -> Wanted {
     let Some((first, last)) = header
         .and_then(|header| header.trim().strip_prefix("bytes="))
@@ -28,7 +29,7 @@ pub(super) fn read(header: Option<&str>, bytes: u64) -> Wanted {
             Ok(last) if last >= first => first..last.saturating_add(1).min(bytes),
             Ok(_) | Err(_) => return Wanted::Whole,
         },
-        // The last so many bytes.
+        // A suffix range: the last `count` bytes.
         (Err(_), last) if first.trim().is_empty() => match last.parse::<u64>() {
             Ok(count) => bytes.saturating_sub(count)..bytes,
             Err(_) => return Wanted::Whole,

@@ -8,8 +8,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Bytes that are written between two looks at the free space. They are also flushed then: a Raft log on the same disk waits
-/// for whatever is still in memory when it flushes, and 8 MiB take a slow disk 0.1 s.
+/// Bytes that are written between two checks of the free space. The file is also synced at that
+/// interval, because a sync of a Raft log on the same disk waits for all dirty data. A slow disk
+/// needs 0.1 s for 8 MiB.
 const STEP: u64 = 8 << 20;
 
 /// Numbers the drafts of this process.
@@ -44,7 +45,7 @@ impl Draft {
         })
     }
 
-    /// A second look at what was written, from the start.
+    /// Opens the written data for reading from the start.
     pub(crate) fn reader(&self) -> io::Result<File> {
         File::open(&self.path)
     }

@@ -1,24 +1,24 @@
-//! [`Label`]: what is known of a file of the store, as its name.
+//! [`Label`]: the metadata of a file of the store, encoded in its file name.
 
-/// How the content lies on the disk and leaves the conductor.
+/// How the content is encoded on disk and in responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Coding {
-    /// As it is.
+    /// Uncompressed.
     Plain,
     /// Compressed with gzip.
     Gzip,
 }
 
-/// What is known of a file besides its bytes.
+/// The metadata of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Label {
-    /// What it is asked for by: letters, digits and hyphens.
+    /// The lookup key: letters, digits and hyphens.
     pub(crate) key: Box<str>,
     /// SHA-256 of the content, before it was compressed.
     pub(crate) sha256: Box<str>,
     /// Size of the content.
     pub(crate) bytes: u64,
-    /// What the source was: letters and digits.
+    /// The format of the source, as letters and digits.
     pub(crate) kind: Box<str>,
     pub(crate) coding: Coding,
 }
@@ -43,7 +43,7 @@ impl Label {
         format!("{key}.{sha256}.{bytes}.{kind}.{coding}")
     }
 
-    /// `None` for files that are not the store's.
+    /// Parses a file name. Returns `None` for files that do not belong to the store.
     pub(super) fn parse(name: &str) -> Option<Self> {
         let parts: Vec<&str> = name.split('.').collect();
         let [key, sha256, bytes, kind, coding] = parts[..] else {

@@ -1,8 +1,10 @@
-//! Files that many machines need (disk images, kernels, ramdisks), kept in one directory within bounds.
+//! A bounded cache, in one directory, of files that many machines need: disk images, kernels and
+//! ramdisks.
 //!
-//! What is known of a file stands in its name, so one rename makes it appear whole; what a killed process left half written
-//! is removed at the next start. A file goes when it is too old, or when room is needed and nobody uses it, the longest
-//! unused first. The disk never fills up: the Raft log may live on it, and a full disk stops a conductor.
+//! The metadata of a file is in its name, so one rename publishes it atomically. Partial files of a
+//! killed process are removed at the next start. Unused files are evicted when they are too old or
+//! when space is needed, the least recently used first. The store never fills the disk, because the
+//! Raft log may be on it and a full disk stops a conductor.
 //!
 //! Files with the same content are hard links to one copy, which counts once.
 
@@ -23,17 +25,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The ending of files that are being written.
+/// The extension of files that are being written.
 const DRAFT: &str = "part";
-/// Held by the process that the directory belongs to.
+/// The lock file, held by the process that owns the directory.
 const LOCK: &str = "lock";
 
-/// The bounds.
+/// The location and limits of the store.
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
     /// `[pxe]instance_master_path`: the directory. It belongs to one process.
     pub path: PathBuf,
-    /// `[pxe]image_cache_size`: all files together.
+    /// `[pxe]image_cache_size`: maximum total size of all files.
     pub bytes_max: u64,
     /// `[pxe]image_cache_ttl`: how long a file is kept after its last use.
     pub age_max: Duration,
@@ -42,8 +44,8 @@ pub struct StoreOptions {
 }
 
 impl StoreOptions {
-    /// Ironic's bounds, and a reserve of 2 GiB: a starting member of the cluster copies its store, which has up to 1 GiB,
-    /// and its log goes on growing meanwhile.
+    /// Returns Ironic's limits and a reserve of 2 GiB. The reserve is for a starting cluster
+    /// member, which copies its Raft storage of up to 1 GiB while its log keeps growing.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
         Self {
@@ -55,7 +57,7 @@ impl StoreOptions {
     }
 }
 
-/// The store.
+/// The file cache of one conductor.
 pub struct Store {
     options: StoreOptions,
     clock: Arc<dyn Clock>,
@@ -66,19 +68,19 @@ pub struct Store {
 #[derive(Default)]
 struct Files {
     by_key: BTreeMap<Box<str>, Arc<Stored>>,
-    /// Bytes of all files, and what drafts have been granted.
+    /// Total size of all files, plus the space granted to drafts.
     used: u64,
 }
 
-/// A file of the store. It keeps its place for as long as somebody holds it.
+/// A file of the store. It is not evicted while it is referenced outside the store.
 #[derive(Debug)]
 pub struct Stored {
     label: Label,
     path: PathBuf,
     disk_bytes: u64,
     used_at: AtomicU64,
-    /// Open from the start, so that a reader keeps it even if a newer version takes its place. Files
-    /// with the same content share it.
+    /// Kept open, so that a reader can continue even if a newer version replaces the file. Files
+    /// with the same content share this handle.
     file: Arc<File>,
 }
 
@@ -87,22 +89,22 @@ impl Stored {
         &self.label
     }
 
-    /// Size of the file as it lies on the disk.
+    /// Size of the file on disk.
     pub(crate) fn disk_bytes(&self) -> u64 {
         self.disk_bytes
     }
 
-    /// Reads what lies on the disk from `offset` on.
+    /// Reads the bytes on disk at `offset`, without decompressing them.
     pub(crate) fn read_at(&self, out: &mut [u8], offset: u64) -> io::Result<usize> {
         self.file.read_at(out, offset)
     }
 }
 
 impl Store {
-    /// Opens the directory, and makes it if it is missing.
+    /// Opens the directory, creating it if necessary.
     ///
     /// # Errors
-    /// It cannot be used, or another process uses it.
+    /// The directory cannot be used, or another process has locked it.
     pub fn open(options: StoreOptions, clock: Arc<dyn Clock>) -> io::Result<Arc<Self>> {
         fs::create_dir_all(&options.path)?;
         let lock = File::create(options.path.join(LOCK))?;
@@ -146,12 +148,13 @@ impl Store {
         }))
     }
 
-    /// The file of this key. To ask for it is to use it.
+    /// Returns the file with this key and marks it as recently used.
     pub(crate) fn get(&self, key: &str) -> Option<Arc<Stored>> {
         let stored = self.lock().by_key.get(key).cloned()?;
         let now = self.clock.wall();
         stored.used_at.store(now.0, Ordering::Relaxed);
-        // For the next process. If it fails the file only looks older than it is.
+        // Persist the time of use across restarts. If this fails, the file only looks older than it
+        // is.
         drop(
             stored
                 .file
@@ -160,13 +163,13 @@ impl Store {
         Some(stored)
     }
 
-    /// Begins a new file. Those that are older than allowed go first.
+    /// Starts a new file, after evicting expired ones.
     pub(crate) fn draft(self: &Arc<Self>) -> io::Result<Draft> {
         self.clean_up();
         Draft::begin(Arc::clone(self))
     }
 
-    /// Removes what is older than allowed.
+    /// Evicts the files that were last used more than `age_max` ago.
     fn clean_up(&self) {
         let age_max = u64::try_from(self.options.age_max.as_millis()).unwrap_or(u64::MAX);
         let oldest = self.clock.wall().0.saturating_sub(age_max);
@@ -174,13 +177,13 @@ impl Store {
         while files.evict(|stored| stored.used_at.load(Ordering::Relaxed) < oldest) {}
     }
 
-    /// Bytes that the store takes, with what is being written.
+    /// Returns the size of the store, including the space granted to drafts.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.lock().used
     }
 
-    /// Lets a draft grow by so many bytes, for which the longest unused files go.
+    /// Reserves `bytes` for a draft, evicting the least recently used files if necessary.
     fn grant(&self, bytes: u64) -> io::Result<()> {
         let mut files = self.lock();
         loop {
@@ -209,14 +212,15 @@ impl Store {
         }
     }
 
-    /// Gives back what a draft was granted and is not part of the store.
+    /// Releases the space that was granted to a draft.
     fn release(&self, bytes: u64) {
         let mut files = self.lock();
         files.used = files.used.saturating_sub(bytes);
     }
 
-    /// Makes a draft known: renamed, or replaced by a link to a file with the same content. All in one
-    /// hold of the lock: an older file may have the same name, and its removal must not hit the new one.
+    /// Publishes a draft by renaming it, or by linking to a file with the same content. The lock is
+    /// held throughout, because an older file may have the same name, and its eviction must not
+    /// remove the new one.
     fn insert(&self, draft: &Path, mut stored: Stored) -> io::Result<Arc<Stored>> {
         let mut files = self.lock();
         let known = files.by_key.get(&stored.label.key);
@@ -260,14 +264,16 @@ impl Files {
         remove(&stored.path);
     }
 
-    /// The space of a file that is not listed: none if a listed one shares its content.
+    /// Returns the disk space of a file that is not in `by_key`: zero if a listed file shares its
+    /// content.
     fn own_bytes(&self, stored: &Stored) -> u64 {
         let mut all = self.by_key.values();
         let is_shared = all.any(|other| Arc::ptr_eq(&other.file, &stored.file));
         if is_shared { 0 } else { stored.disk_bytes }
     }
 
-    /// Removes the longest unused file of those that `may_go` allows. `false`: there is none.
+    /// Removes the least recently used file that is unreferenced and that `may_go` accepts. Returns
+    /// `false` if there is none.
     fn evict(&mut self, may_go: impl Fn(&Stored) -> bool) -> bool {
         let unused = self
             .by_key
@@ -286,8 +292,8 @@ impl Files {
     }
 }
 
-/// Whether a store has made this file. Its directory may be below one of `file_url_allowed_paths`, as
-/// in Ironic's defaults, and may also contain images of the operator.
+/// Whether a store has made this file. Its directory may be below one of `file_url_allowed_paths`,
+/// as in Ironic's defaults, and may also contain images of the operator.
 pub(crate) fn is_store_file(path: &Path) -> bool {
     let name = path.file_name().and_then(|name| name.to_str());
     let is_draft = path.extension().is_some_and(|ending| ending == DRAFT);

@@ -1,4 +1,4 @@
-//! The bounds of the store, with a clock that tests set.
+//! Tests the limits of the store, with a manually set clock.
 
 use super::*;
 use baton_model::ids::WallMs;

@@ -1,6 +1,8 @@
-//! Networks without Neutron: baton sets the VLANs of the switch ports that a machine is cabled to (ADR 30).
+//! Networks without Neutron: baton sets the VLANs of the switch ports that a machine is cabled to
+//! (ADR 30).
 //!
-//! Nothing about a port is remembered. Its VLANs are replaced as a whole, so any conductor can repeat that at any time.
+//! No state is kept for a port. Its VLANs are replaced as a whole, which is idempotent, so any
+//! conductor can repeat it at any time.
 
 mod openconfig;
 mod plan;
@@ -17,10 +19,10 @@ use plan::{Plug, Site};
 pub struct Switches(Site);
 
 impl Switches {
-    /// Reads the file of the switches, if there is one. No switch is contacted.
+    /// Reads the switch configuration file, if there is one. No switch is contacted.
     ///
     /// # Errors
-    /// What an operator has to change.
+    /// A message that describes what the operator has to change.
     pub fn open(options: &NetworkingSection) -> Result<Self, String> {
         let mut site = Site::new(options.clone());
         if let Some(path) = &options.switch_config_file {
@@ -32,18 +34,20 @@ impl Switches {
         Ok(Self(site))
     }
 
-    /// Sets all switch ports of a machine.
+    /// Configures all switch ports of a machine.
     ///
     /// # Errors
-    /// The failure of one port. It is final only if no port is left that another attempt might set.
+    /// The failure of one port. It is final only if no port has a failure that a retry might fix.
     pub async fn connect(&self, machine: &Machine, wanted: Network) -> Result<(), AgentFailure> {
         let (plugs, mistake) = self.0.plan(machine, wanted);
         let mistake = mistake.map(AgentFailure::never);
-        // A mistake in one port is no reason to leave the others in somebody's network.
+        // When disconnecting, a misconfigured port must not leave the other ports in a tenant's
+        // network.
         if let Some(mistake) = mistake.as_ref().filter(|_| wanted != Network::Nothing) {
             return Err(mistake.clone());
         }
-        // All ports get in line at once, so a later call for this machine cannot overtake any of them.
+        // All ports are queued at once, so a later call for this machine cannot overtake any of
+        // them.
         let results = join_all(plugs.iter().map(set)).await;
         let failures = results.into_iter().filter_map(Result::err).chain(mistake);
         let first = failures.min_by_key(|failure| failure.is_final);

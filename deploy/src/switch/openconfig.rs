@@ -1,4 +1,5 @@
-//! The VLANs of a port in the models `openconfig-interfaces`, `-if-ethernet`, `-if-aggregate` and `-vlan`, as JSON (RFC 7951).
+//! The VLANs of a port in the models `openconfig-interfaces`, `-if-ethernet`, `-if-aggregate` and
+//! `-vlan`, as JSON (RFC 7951).
 
 use super::restconf::Turn;
 use crate::net::printable;
@@ -7,17 +8,20 @@ use baton_model::machine::AgentFailure;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-/// What is encoded in the key of a list (RFC 8040 §3.5.3), such as the slash in `Ethernet1/18`.
+/// The characters that are percent-encoded in a list key (RFC 8040 §3.5.3), such as the slash in
+/// `Ethernet1/18`.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
-/// What a message quotes of a switch's data: enough for a trunk with thirty VLANs.
+/// Maximum length of switch data quoted in a message: enough for a trunk with thirty VLANs.
 const QUOTE_MAX: usize = 250;
 
 /// How a switch describes the untagged VLAN of a trunk.
 #[derive(Clone, Copy, Debug)]
 enum Trunk {
-    /// As the model has it. `trunk-vlans` says what the trunk may carry, so it has this VLAN too.
+    /// As the OpenConfig model specifies. `trunk-vlans` lists all allowed VLANs, including the
+    /// untagged one.
     NativeVlan,
-    /// As SONiC has it (sonic-mgmt-common, `sw_vlan.go`). `trunk-vlans` has only the tagged ones.
+    /// As SONiC does it (sonic-mgmt-common, `sw_vlan.go`). `trunk-vlans` lists only the tagged
+    /// VLANs.
     AccessVlan,
 }
 
@@ -40,8 +44,8 @@ impl Trunk {
     }
 }
 
-/// Gives a port these VLANs and no others, and says whether that was a change. The VLANs of a port that the switch has
-/// in a link aggregation are those of the aggregation.
+/// Sets exactly these VLANs on a port, and returns whether anything changed. For a port in a link
+/// aggregation, the VLANs are set on the aggregation.
 pub(super) async fn set(
     turn: &mut Turn<'_>,
     port: &str,
@@ -75,13 +79,14 @@ pub(super) async fn set(
     if has(&turn.get(&path).await?.unwrap_or_default(), vlans, trunk) {
         return Ok(false);
     }
-    // A switch gets data in the form in which it sends them.
+    // Wrap the body in its container only if the switch wraps its own responses.
     let body = match member(&found, "ethernet") {
         Value::Null => config(vlans, trunk),
         _ => json!({"openconfig-vlan:config": config(vlans, trunk)}),
     };
     turn.put(&path, &body).await?;
-    // A switch that merges in place of replacing would leave the machine in the VLANs of its former user.
+    // Read back, because a switch that merges instead of replacing would leave the machine in the
+    // VLANs of its previous user.
     let now = turn.get(&path).await?.unwrap_or_default();
     if has(&now, vlans, trunk) {
         return Ok(true);
@@ -111,7 +116,7 @@ fn config(vlans: &PortVlans, trunk: Trunk) -> Value {
 /// Whether `switched-vlan/config` has these VLANs and no others.
 fn has(answer: &Value, vlans: &PortVlans, trunk: Trunk) -> bool {
     let leaf = |name| member(content(answer, "config"), name);
-    // Switches show their default, VLAN 1, in leaves that nobody has set.
+    // Switches report their default, VLAN 1, for unset leaves.
     let is = |name, wanted: Option<u16>| {
         let id = match leaf(name) {
             Value::Null => Some(1),
@@ -142,7 +147,8 @@ fn member<'a>(object: &'a Value, name: &str) -> &'a Value {
     found.map_or(&Value::Null, |(_, value)| value)
 }
 
-/// What is in the container that was asked for. RFC 8040 has its name around it; Arista's EOS leaves that out.
+/// Returns the content of the requested container. RFC 8040 wraps it in the container's name;
+/// Arista's EOS does not.
 fn content<'a>(answer: &'a Value, name: &str) -> &'a Value {
     match member(answer, name) {
         Value::Null => answer,

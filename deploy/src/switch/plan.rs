@@ -1,5 +1,5 @@
-//! Which switch port has to have which VLANs, from the configuration and the records of a node. The fields are those of Ironic's
-//! `network/ironic_networking.py`.
+//! Computes the VLANs of each switch port from the configuration and the records of a node. The
+//! fields are those of Ironic's `network/ironic_networking.py`.
 
 use super::restconf::Client;
 use crate::net::printable;
@@ -17,11 +17,11 @@ use serde_json::Value;
 /// The longest name of a port or a switch that LLDP can carry.
 const NAME_MAX: usize = 255;
 
-/// What the records say of a machine.
+/// The data of a node that determines its VLANs.
 pub struct Machine {
-    /// It tells for which work the ramdisk runs.
+    /// The provision state, which selects the ramdisk's network.
     pub state: ProvisionState,
-    /// It may name networks.
+    /// The node's `driver_info`, which may override the configured networks.
     pub driver_info: Value,
     /// The ports, with the fields of the API.
     pub ports: Vec<Value>,
@@ -51,7 +51,7 @@ impl Machine {
         }
     }
 
-    /// The network that the node names itself.
+    /// Returns the network that `driver_info` sets under `key`.
     fn network(&self, key: &str) -> Result<Option<PortVlans>, String> {
         let value = &self.driver_info[key];
         if value.is_null() || value == "" {
@@ -83,7 +83,7 @@ impl Switch {
     }
 }
 
-/// A switch port as it has to be.
+/// The desired configuration of a switch port.
 pub(super) struct Plug<'a> {
     pub(super) switch: &'a Switch,
     pub(super) port: &'a str,
@@ -131,7 +131,7 @@ impl Site {
         self.switches.iter().find(|switch| switch.id == id)
     }
 
-    /// The ports that can be set, and the first mistake in the others.
+    /// Returns the plans of the valid ports, and the first error among the others.
     pub(super) fn plan<'a>(
         &'a self,
         machine: &'a Machine,
@@ -157,13 +157,13 @@ impl Site {
             mistake.get_or_insert(format!("port {address}: {reason}"));
         }
         if wanted == Network::Ramdisk && machine.state == ProvisionState::Deploying {
-            // What would fail at the end is told before the disk is written.
+            // Report errors in the instance's networks now, before the disk is written.
             mistake = mistake.or_else(|| self.plan(machine, Network::Instance).1);
         }
         (plugs, mistake)
     }
 
-    /// `None` for a port that baton leaves as it is cabled.
+    /// Plans one port. Returns `None` for a port that baton does not manage.
     fn plug<'a>(
         &'a self,
         machine: &Machine,
@@ -175,7 +175,8 @@ impl Site {
             return Ok(None);
         }
         let (Some(id), Some(name)) = (link["switch_id"].as_str(), link["port_id"].as_str()) else {
-            // Until an instance needs it, an inspection may still find the cable.
+            // Missing link data is an error only for an instance, because an inspection may still
+            // discover it.
             if wanted == Network::Instance && switchport(own)?.is_some() {
                 return Err(
                     "extra/switchport needs switch_id and port_id in local_link_connection"
@@ -208,7 +209,7 @@ impl Site {
             .network("idle_network")
             .and_then(|own| switch.allow(own))
         {
-            // The machine has to leave its network all the same; its next work reports the mistake.
+            // The machine must leave its network regardless. Its next work reports the error.
             Err(_) if wanted == Network::Nothing => None,
             own => own?,
         };
@@ -220,7 +221,8 @@ impl Site {
         }))
     }
 
-    /// The network for the work that the node is in, else the one for deployments. What a node names itself goes first.
+    /// Returns the network for the node's current provision state, or else the provisioning
+    /// network. `driver_info` takes precedence over the configuration.
     fn for_ramdisk(&self, machine: &Machine) -> Result<Option<PortVlans>, String> {
         use ProvisionState as State;
         let options = &self.options;
@@ -245,7 +247,7 @@ impl Site {
     }
 }
 
-/// A MAC address, however it is written.
+/// Normalizes a MAC address to lower-case digits without separators.
 fn digits(id: &str) -> String {
     id.replace([':', '-', '.'], "").to_ascii_lowercase()
 }

@@ -1,6 +1,7 @@
-//! RESTCONF (RFC 8040) towards one switch: JSON over HTTPS, one connection at a time.
+//! A RESTCONF (RFC 8040) client for one switch: JSON over HTTPS, one connection at a time.
 //!
-//! Nothing is retried here. A failure says whether another attempt may succeed, and the work of the node makes it.
+//! Nothing is retried here. Each failure states whether it is final, and the node's work retries
+//! the others.
 
 use crate::net::{self, Unread, printable};
 use base64::Engine as _;
@@ -24,19 +25,20 @@ use tokio_rustls::TlsConnector;
 
 /// A port with its counters and all 4094 VLANs, indented, has about 200 KiB.
 const BYTES_MAX: usize = 1 << 20;
-/// What a message quotes of a switch's error: two or three sentences.
+/// Maximum length of a switch's error text in a message: two or three sentences.
 const WORDS_MAX: usize = 300;
-/// After a refused login. Without a pause, the nodes of one rack would get the account locked.
+/// Backoff after a refused login. Without it, the nodes of one rack would get the account locked.
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);
-/// After a request without an answer: long enough that all who wait in line hear of it, in place of a timeout each.
+/// Backoff after a request without a response. It lets all queued callers fail at once instead of
+/// each waiting for a timeout.
 const SILENCE_PAUSE: Duration = Duration::from_secs(1);
 
-/// Names the root of the API (RFC 8040 §3.1).
+/// The document that names the root of the API (RFC 8040 §3.1).
 const HOST_META: &str = "/.well-known/host-meta";
-/// The root of a switch that names none.
+/// The root to use if the switch names none.
 const DEFAULT_ROOT: &str = "/restconf";
 
-/// Until when a switch is not contacted, and why.
+/// The end of the current backoff, and the failure that callers get until then.
 type Pause = Option<(Instant, AgentFailure)>;
 
 pub(super) struct Client {
@@ -45,7 +47,7 @@ pub(super) struct Client {
     authority: String,
     tls: TlsConnector,
     media_type: String,
-    /// The root of the API, once the switch has been asked for it.
+    /// The root of the API, cached after its discovery.
     root: OnceLock<String>,
     /// The option `trunk_uses_access_vlan`.
     pub(super) trunk_uses_access_vlan: bool,
@@ -53,7 +55,7 @@ pub(super) struct Client {
     /// User and password in base64.
     login: Secret<String>,
     timeout: Duration,
-    /// Whoever holds it may talk to the switch. It is given out in the order in which it was asked for.
+    /// Serializes access to the switch. The lock is granted in FIFO order.
     line: Mutex<Pause>,
 }
 
@@ -84,7 +86,7 @@ impl Client {
         })
     }
 
-    /// Waits until nobody else talks to the switch, at most as long as for an answer.
+    /// Waits for exclusive access to the switch, at most for the request timeout.
     pub(super) async fn turn(&self) -> Result<Turn<'_>, AgentFailure> {
         let pause = timeout(self.timeout, self.line.lock()).await;
         let pause =
@@ -121,7 +123,7 @@ impl Client {
         let lost = |reason: String| AgentFailure::later(format!("no answer from {at}: {reason}"));
         let tcp = TcpStream::connect(at).await;
         let tcp = tcp.map_err(|error| lost(error.to_string()))?;
-        // Without this the request may wait for the handshake to be confirmed.
+        // Otherwise Nagle's algorithm may delay the request until the handshake is acknowledged.
         drop(tcp.set_nodelay(true));
         let tls = self.tls.connect(self.name.clone(), tcp).await;
         let tls = tls.map_err(|error| match error.downcast::<rustls::Error>() {
@@ -142,7 +144,7 @@ impl Client {
         }
     }
 
-    /// What an answer means that is no success (RFC 8040 §7).
+    /// Converts an error response to a failure (RFC 8040 §7).
     fn failure(&self, status: StatusCode, body: &[u8]) -> AgentFailure {
         let errors: Value = serde_json::from_slice(body).unwrap_or_default();
         let error = &errors["ietf-restconf:errors"]["error"][0];
@@ -155,7 +157,7 @@ impl Client {
         let text = format!("the switch answered {status}: {words}");
         match (status.as_u16(), error["error-tag"].as_str()) {
             (409, Some("data-missing" | "data-exists")) => AgentFailure::never(text),
-            // The other tags of 409 say that the configuration is locked or in use.
+            // The other tags of 409 mean that the configuration is locked or in use.
             (408 | 409 | 429 | 500 | 502..=504, _) => AgentFailure::later(text),
             _ => AgentFailure::never(text),
         }
@@ -180,14 +182,14 @@ fn root_in(document: &str) -> Option<String> {
     Some(path.trim_end_matches('/').to_owned())
 }
 
-/// The right to talk to a switch. Paths begin below `data/` in the root of its API.
+/// Exclusive access to a switch. Paths are relative to `data/` in the root of its API.
 pub(super) struct Turn<'a> {
     pub(super) client: &'a Client,
     pause: MutexGuard<'a, Pause>,
 }
 
 impl Turn<'_> {
-    /// `None` if nothing is there.
+    /// Reads a resource. Returns `None` if it does not exist or is empty.
     pub(super) async fn get(&mut self, path: &str) -> Result<Option<Value>, AgentFailure> {
         let path = self.locate(path).await?;
         match self.send(Method::GET, &path, String::new()).await? {
@@ -199,7 +201,7 @@ impl Turn<'_> {
         }
     }
 
-    /// Replaces what is there.
+    /// Replaces a resource.
     pub(super) async fn put(&mut self, path: &str, data: &Value) -> Result<(), AgentFailure> {
         let path = self.locate(path).await?;
         match self.send(Method::PUT, &path, data.to_string()).await? {
@@ -208,7 +210,7 @@ impl Turn<'_> {
         }
     }
 
-    /// The whole path of a data resource. The first call asks the switch for its root.
+    /// Returns the full path of a data resource. The first call discovers the root of the API.
     async fn locate(&mut self, path: &str) -> Result<String, AgentFailure> {
         let client = self.client;
         let root = match client.root.get() {
@@ -216,7 +218,8 @@ impl Turn<'_> {
             None => {
                 let (status, body) = self.send(Method::GET, HOST_META, String::new()).await?;
                 if !status.is_success() && !client.failure(status, &body).is_final {
-                    // Some switches respond so to every unknown path. The next call asks again.
+                    // Some switches return a transient error for every unknown path. Use the
+                    // default without caching it.
                     return Ok(format!("{DEFAULT_ROOT}/data/{path}"));
                 }
                 let named = root_in(&String::from_utf8_lossy(&body));

@@ -7,23 +7,23 @@ use std::fmt;
 /// Longest address. Signed ones have up to 2 KB; servers refuse more than 8 KB.
 const CHARS_MAX: usize = 8192;
 
-/// An `http` or `https` address. It may hold credentials (`user:password@`, or a signature in its query), so `Display` and
-/// `Debug` show neither.
+/// An `http` or `https` address. It may hold credentials (`user:password@`, or a signature in its
+/// query), so `Display` and `Debug` show neither.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WebAddress(Box<str>);
 
 impl WebAddress {
-    /// Whether a text means to be such an address.
+    /// Whether `text` has the scheme `http` or `https`, even if it is otherwise invalid.
     #[must_use]
     pub fn is_meant(text: &str) -> bool {
         let scheme = Url::split(text).scheme().unwrap_or_default();
         scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https")
     }
 
-    /// Checks an address.
+    /// Parses and validates a URL.
     ///
     /// # Errors
-    /// What is wrong with it, fit to follow the name of the option that holds it.
+    /// The reason why it is invalid, worded to follow the name of the option that holds it.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         if text.len() > CHARS_MAX {
             return Err("the address has more than 8192 characters");
@@ -42,7 +42,8 @@ impl WebAddress {
             return Err("the address names no host");
         }
         let address = Self(text.into());
-        // Otherwise the default port would be used, and the beginning of a password shown.
+        // Without this check, an unescaped password would be parsed as an invalid port: the default
+        // port would be used, and messages would show the start of the password.
         let host = address.host();
         let has_port = Some(host.strip_suffix(':').unwrap_or(&host)) != uri.host();
         if has_port && uri.port_u16().is_none() {
@@ -77,13 +78,13 @@ impl WebAddress {
         Url::split(&self.0).host.to_owned()
     }
 
-    /// The path, whose end checksum files name.
+    /// Returns the path, without the query.
     #[must_use]
     pub fn path(&self) -> String {
         self.uri().path().to_owned()
     }
 
-    /// Where a `Location` header leads from here (RFC 9110 §10.2.2).
+    /// Resolves a `Location` header relative to this URL (RFC 9110 §10.2.2).
     pub(super) fn join(&self, location: &str) -> Result<Self, &'static str> {
         if location
             .split(['/', '?', '#'])

@@ -7,7 +7,8 @@ use hyper::Method;
 use hyper::header::HeaderName;
 
 impl Web {
-    /// Sends one GET, and reads only the status. Errors name only the host: the path of a webhook is often its secret.
+    /// Sends one GET, and reads only the status. Errors name only the host: the path of a webhook
+    /// is often its secret.
     pub(crate) async fn call(&self, call: &WebCall) -> Result<(), String> {
         let address = WebAddress::parse(&call.url).map_err(|reason| format!("url: {reason}"))?;
         let host = address.host();

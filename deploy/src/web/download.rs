@@ -1,4 +1,5 @@
-//! [`Download`]: a file while it comes. If its transfer breaks, it goes on where it stopped, and never with another file.
+//! [`Download`]: a download in progress. An interrupted transfer is resumed where it stopped, and
+//! never with data of a different file.
 
 use super::{PAUSE_MIN, Web, WebAddress, WebError};
 use crate::net::HttpAnswer;
@@ -9,7 +10,8 @@ use hyper::StatusCode;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use tokio::time::Instant;
 
-/// How often a broken transfer is continued. A server that restarts breaks one, a bad network several.
+/// Maximum number of resumptions of one download. A server restart needs one, a bad network
+/// several.
 const RESUMES_MAX: u32 = 5;
 
 /// A file that is being read.
@@ -17,13 +19,14 @@ pub(crate) struct Download {
     pub(super) web: Web,
     pub(super) address: WebAddress,
     answer: HttpAnswer,
-    /// The path of each address on the way here.
+    /// The paths of the original URL and of each redirect.
     pub(crate) paths: Vec<String>,
-    /// Size of the whole file, if the server tells.
+    /// Size of the whole file, if the server reports it.
     pub(crate) length: Option<u64>,
-    /// `ETag` or `Last-Modified`: what changes with the file.
+    /// `ETag` or `Last-Modified`, which identifies the version of the file.
     pub(crate) version: Option<HeaderValue>,
-    /// Whoever reads it knows its checksum. Then it may go on at another mirror, whose versions have other names.
+    /// Whether the caller verifies a checksum. If so, the download may resume from another mirror
+    /// with a different `ETag`.
     has_checksum: bool,
     received: u64,
     resumes: u32,
@@ -99,7 +102,7 @@ impl Download {
         }
     }
 
-    /// Goes on after the last byte.
+    /// Resumes the download after the last received byte. `broken` describes the interruption.
     async fn resume(&mut self, broken: &str) -> Result<(), WebError> {
         let received = self.received;
         let broken = format!("the transfer broke off after {received} bytes ({broken})");
@@ -112,12 +115,12 @@ impl Download {
         let mut headers = HeaderMap::new();
         let range = HeaderValue::try_from(format!("bytes={received}-")).expect("digits");
         headers.insert(header::RANGE, range);
-        // Weak versions are not allowed there (RFC 9110 §13.1.5).
+        // Weak validators are not allowed in `If-Range` (RFC 9110 §13.1.5).
         let version = self.version.as_ref().filter(|_| !self.has_checksum);
         if let Some(version) = version.filter(|version| !version.as_bytes().starts_with(b"W/")) {
             headers.insert(header::IF_RANGE, version.clone());
         }
-        // Through all redirects again: a signed address may have expired.
+        // Follow all redirects again, because a signed URL may have expired.
         let (answer, _) = self.web.insist(&self.address, &headers).await?;
         if !self.is_continued_by(&answer) {
             let reason = format!(
@@ -129,7 +132,7 @@ impl Download {
         Ok(())
     }
 
-    /// Whether this is the rest of the file, and not that of another one.
+    /// Whether the response continues the same file at the right offset.
     fn is_continued_by(&self, answer: &HttpAnswer) -> bool {
         let head = answer.response.headers();
         let part = text(head, header::CONTENT_RANGE).and_then(|range| {
@@ -142,7 +145,7 @@ impl Download {
                 let is_whole = |length: &String| whole == "*" || *length == whole;
                 start == self.received.to_string() && length.as_ref().is_none_or(is_whole)
             }
-            // Nothing has come yet, so all of it is the rest.
+            // Nothing has been received yet, so a complete response is also a valid continuation.
             (StatusCode::OK, _) => {
                 self.received == 0 && text(head, header::CONTENT_LENGTH) == length.as_deref()
             }

@@ -1,23 +1,24 @@
-//! [`WebError`]: why a file could not be had, and what to do.
+//! [`WebError`]: why a download failed, and what to do about it.
 
 use super::WebAddress;
 use hyper::StatusCode;
 
-/// A file that could not be had.
+/// A failed download.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("could not get {address}: {reason}")]
 pub struct WebError {
     /// The address as the user wrote it, without secrets.
     pub address: Box<str>,
-    /// What went wrong, and what to do.
+    /// The cause, with advice.
     pub reason: Box<str>,
-    /// Half of the file came, and the rest does not fit: it may be had as a whole.
+    /// Whether the transfer was interrupted and cannot be resumed. A new download from the start
+    /// may succeed.
     pub is_cut: bool,
-    /// The status, if the server answered with one that is no success.
+    /// The HTTP status, if the server responded with an error.
     pub status: Option<u16>,
-    /// How the server wants clients to log in: one `WWW-Authenticate` header in each line.
+    /// The `WWW-Authenticate` headers of the response, one per line.
     pub challenge: Option<Box<str>>,
-    /// The server speaks no TLS, or has a certificate that is not trusted.
+    /// Whether the server does not support TLS or has an untrusted certificate.
     pub is_tls: bool,
 }
 

@@ -1,8 +1,9 @@
-//! Files from web servers: images, checksum files, kernels and ramdisks.
+//! The HTTP client for images, checksum files, kernels and ramdisks.
 //!
-//! A user names the address, so every server is taken for a hostile one: redirects are few and lead nowhere inside, names are
-//! resolved once and checked before the connection, and silence, slowness and size have limits. One that is busy or restarts
-//! is asked again, and a transfer that breaks is continued where it stopped.
+//! Users choose the URLs, so every server is treated as hostile. Redirects are limited in number
+//! and may not lead to internal hosts. Host names are resolved once and checked before connecting.
+//! Idle time, speed and size are limited. Requests to a busy or restarting server are retried, and
+//! interrupted transfers are resumed.
 
 mod address;
 mod call;
@@ -37,33 +38,38 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-/// Most addresses of one host name that are tried; two families with one spare each.
+/// Maximum number of IP addresses tried for one host name: two for each address family.
 const ADDRESSES_MAX: usize = 4;
-/// The first pause before a server is asked again. It doubles each time, up to the longest.
+/// The initial backoff before a retry. It doubles each time, up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// How long an object store is retried: four attempts, and a client of the API waits meanwhile.
+/// How long a request to an object store is retried. This allows four attempts, and is short
+/// because an API client waits meanwhile.
 const STORE_PATIENCE: Duration = Duration::from_secs(10);
-/// How often a whole file is fetched, if its server cannot continue a transfer or gets another file meanwhile.
+/// Maximum number of downloads from the start, if the server cannot resume a transfer or the file
+/// changes meanwhile.
 pub(crate) const FETCHES_MAX: u32 = 3;
 
-/// What the operator allows.
+/// The limits and settings of the client.
 #[derive(Clone, Debug)]
 pub struct WebOptions {
-    /// `[DEFAULT]webserver_connection_timeout`: time for a connection, for the head of an answer, and between two pieces.
+    /// `[DEFAULT]webserver_connection_timeout`: timeout for connecting and receiving the response
+    /// headers, and between two pieces of the body.
     pub silence_max: Duration,
-    /// Time for one whole file; at 10 MB/s this is 36 GB.
+    /// Timeout for one whole file; at 10 MB/s this allows 36 GB.
     pub duration_max: Duration,
-    /// Bytes per second that must come on average: a trickle would keep its place for an hour.
+    /// Minimum average speed in bytes per second. Without it, a very slow transfer would occupy a
+    /// download slot for an hour.
     pub speed_min: u32,
-    /// How long a server may be away or busy, at first and after each break. The deploy agent gives image servers 90 s
-    /// (`image_download_connection_retries`); a mistyped name should show sooner.
+    /// How long requests to an unreachable or busy server are retried, at the start and after each
+    /// interruption. The deploy agent retries for 90 s (`image_download_connection_retries`), but a
+    /// mistyped name should be reported sooner.
     pub patience: Duration,
-    /// Redirects that are followed. Mirrors need one or two; browsers follow 20.
+    /// Maximum number of redirects. Mirrors need one or two; browsers follow 20.
     pub redirects_max: u32,
-    /// Which hosts may be asked.
+    /// The hosts that may be contacted.
     pub reach: Reach,
-    /// Whom to trust, if not the system's authorities.
+    /// A TLS configuration to use instead of the system's trust store.
     pub tls: Option<Arc<ClientConfig>>,
     /// `[deploy]image_server_user` and `image_server_password`.
     pub credentials: Option<Credentials>,
@@ -84,31 +90,33 @@ impl Default for WebOptions {
     }
 }
 
-/// What image servers know the conductor by (`[deploy]image_server_auth_strategy = http_basic`).
+/// The conductor's credentials for image servers
+/// (`[deploy]image_server_auth_strategy = http_basic`).
 #[derive(Clone, Debug)]
 pub struct Credentials {
     /// The user.
     pub user: Box<str>,
     /// The password.
     pub password: Secret<Box<str>>,
-    /// `[deploy]image_server_auth_hosts`: who gets them; empty for every host that a user names. A host that a redirect
-    /// leads to must be in the list.
+    /// `[deploy]image_server_auth_hosts`: the hosts that get the credentials. If empty, every host
+    /// that a user names directly gets them. The target of a redirect gets them only if it is
+    /// listed.
     pub hosts: Vec<Box<str>>,
 }
 
-/// The client.
+/// An HTTP client for untrusted servers.
 #[derive(Clone)]
 pub struct Web {
     options: Arc<WebOptions>,
     tls: TlsConnector,
-    /// For the server that is named only.
+    /// Extra headers, which are not sent to other servers after a redirect.
     headers: HeaderMap,
-    /// The server that has chosen the addresses, if it was not a user.
+    /// The server that supplied the URLs, if they do not come from a user.
     sender: Option<Endpoint>,
 }
 
 impl Web {
-    /// A client.
+    /// Creates a client.
     #[must_use]
     pub fn new(options: WebOptions) -> Self {
         let tls = options.tls.clone().unwrap_or_else(|| {
@@ -123,7 +131,8 @@ impl Web {
         }
     }
 
-    /// A client of an object store. The operator names it, so it may be on this machine.
+    /// Creates a client for an object store. The operator configures its URL, so it may be on
+    /// loopback.
     pub(crate) fn of_operator(tls: ClientConfig) -> Self {
         Self::new(WebOptions {
             reach: Reach {
@@ -136,7 +145,8 @@ impl Web {
         })
     }
 
-    /// The same client, with a header for the server that is named, and for none that a redirect leads to.
+    /// Returns a copy that sends this header to the server in the URL, but not to other servers
+    /// after a redirect.
     pub(crate) fn with_header(&self, name: &'static str, value: &str) -> Self {
         let mut web = self.clone();
         if let Ok(mut value) = HeaderValue::try_from(value) {
@@ -146,7 +156,7 @@ impl Web {
         web
     }
 
-    /// The same client, with the token for a service of OpenStack.
+    /// Returns a copy that sends the token for an OpenStack service.
     pub(crate) fn with_access(&self, access: &Access) -> Self {
         match &access.token {
             Some(token) => self.with_header("x-auth-token", token.expose()),
@@ -154,7 +164,8 @@ impl Web {
         }
     }
 
-    /// The same client, for addresses that the server of `sender` has named: it goes only where a redirect of that server may lead.
+    /// Returns a copy for URLs that the server at `sender` supplied. They are restricted like
+    /// redirects of that server.
     pub(crate) fn sent_by(self, sender: &WebAddress) -> Self {
         Self {
             sender: Some(endpoint(&sender.uri())),
@@ -162,7 +173,8 @@ impl Web {
         }
     }
 
-    /// One request, without redirects and further attempts. The error says why there is no answer.
+    /// Sends one request, without redirects or retries. The error describes why there is no
+    /// response.
     pub(crate) async fn send(
         &self,
         method: Method,
@@ -173,7 +185,8 @@ impl Web {
         answer.map_err(|miss| miss.into_error().reason.into())
     }
 
-    /// [`Self::send`] for an idempotent request, which is retried while the server is busy or away.
+    /// Like [`Self::send`], but retries while the server is busy or unreachable. The request must
+    /// be idempotent.
     pub(crate) async fn send_with_retries(
         &self,
         method: Method,
@@ -191,7 +204,7 @@ impl Web {
         Ok(answer)
     }
 
-    /// The challenges with which a server refuses a file, if it does. One attempt.
+    /// Probes a file once, and returns the authentication challenges if the server refuses access.
     pub(crate) async fn challenges(&self, address: &WebAddress) -> Option<Box<str>> {
         let first_byte = [(header::RANGE, HeaderValue::from_static("bytes=0-0"))];
         let answer = self
@@ -200,8 +213,9 @@ impl Web {
         challenges(&answer.ok()?.0)
     }
 
-    /// Opens a file. Its bytes are taken as they are stored: a server may call a file that ends in `.gz` encoded, although it
-    /// was asked for no encoding. `has_checksum`: whoever reads it will notice if they are the wrong ones.
+    /// Starts a download. `Content-Encoding` is ignored, because a server may declare a `.gz` file
+    /// as encoded although no encoding was requested. `has_checksum` is whether the caller verifies
+    /// the content.
     pub(crate) async fn get(
         &self,
         address: &WebAddress,
@@ -219,7 +233,7 @@ impl Web {
         Ok(Download::new(web, address, answer, paths, has_checksum))
     }
 
-    /// A small file as a whole.
+    /// Downloads a small file into memory.
     pub(crate) async fn read(
         &self,
         address: &WebAddress,
@@ -247,7 +261,8 @@ impl Web {
         Ok(all.freeze())
     }
 
-    /// Asks for a file until the server has time, as far as patience goes.
+    /// Requests a file, following redirects and retrying until `retry_timeout` while the server is
+    /// busy.
     async fn insist(
         &self,
         address: &WebAddress,
@@ -262,7 +277,8 @@ impl Web {
         }
     }
 
-    /// Repeats `attempt` while the server is busy or away. The result is that of the last one.
+    /// Retries `attempt` with backoff while the server is busy or unreachable, and returns the last
+    /// result.
     async fn retry<T, F: Future<Output = Result<(HttpAnswer, T), Miss>>>(
         &self,
         address: &WebAddress,
@@ -275,7 +291,7 @@ impl Web {
             let (error, pause) = match &result {
                 Ok((answer, _)) if is_busy(answer.response.status()) => (
                     WebError::of_status(address, answer.response.status()),
-                    // A server may ask for a longer pause, but not for a shorter one.
+                    // `Retry-After` can lengthen the backoff, but not shorten it.
                     backoff.max(retry_after(answer)),
                 ),
                 Err(Miss::Passing(error)) => (error.clone(), backoff),
@@ -291,7 +307,7 @@ impl Web {
         }
     }
 
-    /// Asks, and follows redirects until something else is answered.
+    /// Sends a GET and follows redirects until the final response.
     async fn follow(
         &self,
         address: &WebAddress,
@@ -309,7 +325,8 @@ impl Web {
             let location = location.filter(|_| status.is_redirection());
             let Some(location) = location else {
                 if endpoint(&at.uri()) != endpoint(&address.uri()) {
-                    // Another server must not say where the login for this one is sent.
+                    // Drop the challenge of another server, which could divert the credentials for
+                    // the original one.
                     answer
                         .response
                         .headers_mut()
@@ -329,7 +346,7 @@ impl Web {
         Err(wrong(&format!("more than {redirects} redirects")))
     }
 
-    /// One request to `at`, on the way from `named`.
+    /// Sends one request to `at`, which is `named` or the target of a redirect from it.
     async fn ask(
         &self,
         named: &WebAddress,
@@ -339,7 +356,8 @@ impl Web {
         let (origin, uri) = (endpoint(&named.uri()), at.uri());
         let endpoint = endpoint(&uri);
         let chosen = self.sender.as_ref().unwrap_or(&origin);
-        // The same host may answer on the usual ports of both schemes; any other port is another service.
+        // Ports 80 and 443 of the same host count as the same origin; any other port is another
+        // service.
         let is_origin = endpoint.host.eq_ignore_ascii_case(&chosen.host)
             && (endpoint.port == chosen.port || matches!(endpoint.port, 80 | 443));
         let passing = |reason: &str| Miss::Passing(WebError::new(named, reason));
@@ -397,7 +415,8 @@ impl Web {
             })
     }
 
-    /// Resolves, checks and connects. What was checked is what is connected to: a name could lead elsewhere a moment later.
+    /// Resolves the host, checks its addresses and connects to a checked one. Resolving the name
+    /// again could give a different address.
     async fn connect(
         &self,
         endpoint: &Endpoint,
@@ -459,11 +478,11 @@ impl Web {
     }
 }
 
-/// Why there is no answer.
+/// Why one attempt got no response.
 enum Miss {
-    /// There may be one later.
+    /// A retry may succeed.
     Passing(WebError),
-    /// There will be none.
+    /// A retry would fail in the same way.
     Final(WebError),
 }
 
@@ -482,8 +501,8 @@ fn request(method: Method, body: Bytes) -> Request<Full<Bytes>> {
     request
 }
 
-/// Whether the same request may succeed later. 498 is the rate limit of Swift; 501 and 505 say that
-/// the server never supports the request.
+/// Whether the same request may succeed later. 498 is the rate limit of Swift; 501 and 505 mean
+/// that the server never supports the request.
 pub(crate) fn is_busy(status: StatusCode) -> bool {
     matches!(status.as_u16(), 408 | 429 | 498 | 500 | 502..=504 | 506..)
 }
@@ -505,11 +524,11 @@ fn challenges(answer: &HttpAnswer) -> Option<Box<str>> {
 
 /// Why there is no connection.
 enum Refused {
-    /// The rules say no.
+    /// The address is not permitted.
     Forbidden(&'static str),
-    /// The network says no.
+    /// A DNS or network error.
     Failed(String),
-    /// The server speaks no TLS, or is not trusted.
+    /// The server does not support TLS, or is not trusted.
     Tls(String),
 }
 

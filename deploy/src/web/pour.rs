@@ -1,4 +1,4 @@
-//! From the network to a thread that may block: what reads a download there sees an ordinary file.
+//! Streams a download to a blocking thread, which consumes it through `Read`.
 
 use super::{Download, WebError};
 use crate::background;
@@ -6,19 +6,21 @@ use bytes::{Buf as _, Bytes};
 use std::io::{self, Read};
 use tokio::sync::mpsc;
 
-/// Pieces on their way. A piece is what one read of a connection gave, at most 512 KiB.
+/// Capacity of the channel. A piece is the result of one read from the connection, at most 512 KiB.
 const PIECES: usize = 8;
 
-/// A download as a thread reads it.
+/// The blocking reader of a download.
 pub(crate) struct Poured {
-    /// `None` is the end of the file; an end of the channel before that is a failure.
+    /// `None` marks the end of the file. If the channel closes before that, the transfer has
+    /// failed.
     pieces: mpsc::Receiver<Option<Bytes>>,
     piece: Bytes,
     is_over: bool,
 }
 
 impl Download {
-    /// Has `work` read the file on a thread of its own. If the transfer fails, that is the error, whatever `work` made of it.
+    /// Runs `work` on its own thread with a reader of the file. An error of the transfer takes
+    /// precedence over the result of `work`.
     pub(crate) async fn pour<T, E>(
         mut self,
         work: impl FnOnce(Poured) -> Result<T, E> + Send + 'static,
@@ -35,12 +37,12 @@ impl Download {
         };
         let worker = background::run(move || work(poured));
         let feeding = async {
-            // Dropped at the end, which tells the worker.
+            // Move the sender into this block, so that the channel closes when the block ends.
             let sender = sender;
             loop {
                 let piece = self.next().await?;
                 let is_last = piece.is_none();
-                // A worker that does not listen any more has failed, and says why.
+                // If the worker has dropped the receiver, it has failed and returns its own error.
                 if sender.send(piece).await.is_err() || is_last {
                     return Ok::<(), WebError>(());
                 }

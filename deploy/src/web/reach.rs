@@ -1,23 +1,27 @@
-//! Which machines may be asked for files.
+//! Restricts the hosts that files may be downloaded from.
 //!
-//! Whoever may deploy names the address of an image, and the conductor stands where users do not: beside BMCs, databases and
-//! the metadata services of clouds. What is fetched never leaves in an error, but a request alone can do harm.
+//! Any user who may deploy chooses the URL of an image, and the conductor can reach hosts that
+//! users cannot: BMCs, databases and cloud metadata services. Errors never contain downloaded
+//! content, but a request alone can do harm.
 
 use std::net::IpAddr;
 
-/// What addresses and redirects may lead to.
+/// The policy for the targets of URLs and redirects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reach {
-    /// Whether files may come from this machine itself (loopback). Off: services that trust local callers listen there.
+    /// Whether loopback addresses are allowed. Off by default, because services that trust local
+    /// callers listen there.
     pub loopback: bool,
-    /// `[deploy]allow_private_redirects`: whether a redirect may lead to another host with a private address. Off: it would let a
-    /// public server choose what the conductor asks for inside. Image servers with private addresses work either way, as long as
-    /// they are named directly.
+    /// `[deploy]allow_private_redirects`: whether a redirect may lead to another host with a
+    /// private address. Off by default, because it would let a public server direct the conductor
+    /// to internal hosts. Image servers with private addresses work either way if they are named
+    /// directly.
     pub private_redirects: bool,
 }
 
 impl Reach {
-    /// Whether a request may go to `ip`. `redirected`: another host sent us there.
+    /// Checks that a request may go to `ip`. `redirected` is whether another host supplied the
+    /// address.
     pub(super) fn allows(self, ip: IpAddr, redirected: bool) -> Result<(), &'static str> {
         let ip = ip.to_canonical();
         if ip.is_loopback() {
@@ -25,7 +29,7 @@ impl Reach {
                 return Err("it is on this machine itself, which is not allowed as a source");
             }
         } else if is_link_local(ip) {
-            // Clouds keep credentials for whoever asks at 169.254.169.254.
+            // Cloud metadata services hand out credentials at 169.254.169.254.
             return Err("it has a link-local address, which is never asked for files");
         } else if ip.is_unspecified() || ip.is_multicast() || is_broadcast(ip) {
             return Err("it has no address of a single machine");

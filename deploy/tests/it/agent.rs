@@ -1,4 +1,5 @@
-//! The agent's client against conversations as ironic-python-agent 13.0.0 leads them, and against agents that misbehave.
+//! Tests the agent's client against recorded exchanges with ironic-python-agent 13.0.0, and against
+//! faulty agents.
 
 use super::fake_agent::{FakeAgent, Reply, TOKEN, says};
 use baton_deploy::agent::{
@@ -15,7 +16,7 @@ fn client() -> AgentClient {
     AgentClient::new(AgentOptions::default())
 }
 
-/// So that silence is noticed soon.
+/// Returns a client with a short timeout, so that tests of a hanging agent are quick.
 fn hasty() -> AgentClient {
     AgentClient::new(AgentOptions {
         command_timeout: Duration::from_millis(300),
@@ -185,7 +186,7 @@ async fn a_failed_step_is_an_answer_with_the_agents_reason() {
     );
 }
 
-/// Every way in which an agent refuses, and what is left in the error.
+/// Covers each kind of refusal by an agent, and the content of the resulting error.
 #[tokio::test]
 async fn refusals_are_told_apart_and_never_show_the_token() {
     let fault = |status, words: &str| {

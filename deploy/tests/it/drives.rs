@@ -1,4 +1,5 @@
-//! Config drives without an object store that takes them. `tests/it/objects.rs` of the program has the real stores.
+//! Tests config drives without a working object store. The program's `tests/it/objects.rs` tests
+//! the real stores.
 
 use super::rig::{Noon, node};
 use baton_config::Config;

@@ -1,4 +1,4 @@
-//! A small TLS server that answers as an agent did when its conversation was recorded, or misbehaves.
+//! A small TLS server that replays recorded responses of an agent, or simulates faults.
 
 use baton_deploy::agent::Agent;
 use baton_model::ids::NodeId;
@@ -28,11 +28,11 @@ pub(crate) const TOKEN: &str = "Zm9yIHRlc3RzLCA0MyBjaGFyYWN0ZXJzIGxvbmcgLi4";
 /// What the agent does with one request.
 #[derive(Clone)]
 pub(crate) enum Reply {
-    /// An answer.
+    /// Responds with this status and body.
     Says(u16, String),
     /// Reads the request and closes the connection.
     Dies,
-    /// Reads the request and stays silent.
+    /// Reads the request and never responds.
     Hangs,
 }
 
@@ -55,7 +55,8 @@ pub(crate) struct FakeAgent {
     _task: AbortOnDropHandle<()>,
 }
 
-/// A certificate as the agent makes it, but valid only in 1990: the clock of a new machine says anything.
+/// Returns a certificate like the agent's, but valid only in 1990, because the clock of a new
+/// machine can have any value.
 fn certificate() -> (rcgen::Certificate, KeyPair) {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384).expect("a key");
     let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("a name");
@@ -66,7 +67,7 @@ fn certificate() -> (rcgen::Certificate, KeyPair) {
 }
 
 impl FakeAgent {
-    /// Gives these replies, one per request; then it hangs.
+    /// Starts an agent that sends these replies, one per request, and hangs on later requests.
     pub(crate) async fn start(replies: impl IntoIterator<Item = Reply>) -> Self {
         let (certificate, key) = certificate();
         let secret = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
@@ -111,7 +112,7 @@ impl FakeAgent {
         }
     }
 
-    /// As its heartbeat would describe it.
+    /// Returns the agent's description, as from its heartbeat.
     pub(crate) fn agent(&self) -> Agent {
         Agent {
             node: NodeId(Uuid::from_u128(7)),
@@ -121,7 +122,7 @@ impl FakeAgent {
         }
     }
 
-    /// What arrived so far.
+    /// Returns the requests received so far.
     pub(crate) fn seen(&self) -> Vec<Seen> {
         self.seen.lock().expect("no panic inside").clone()
     }

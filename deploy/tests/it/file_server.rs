@@ -1,4 +1,4 @@
-//! A web server with the habits of good and of bad image servers.
+//! A web server that simulates correct and faulty image servers.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -9,38 +9,40 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
-/// What is at a path.
+/// The behaviour of one path.
 #[derive(Clone)]
 pub(crate) enum Page {
-    /// A file, which can be continued.
+    /// A file that supports range requests.
     File(Bytes),
-    /// A file whose connection breaks after so many bytes of each answer.
+    /// A file whose connection closes after this many bytes of each response.
     Breaking(Bytes, usize),
-    /// Another address.
+    /// A redirect to this URL.
     Redirect(String),
-    /// A byte each 50 ms, for ever.
+    /// One byte every 50 ms, forever.
     Trickle,
-    /// Zeros, for ever.
+    /// An endless disk image.
     Endless,
-    /// A promise of so many bytes, and nothing more.
+    /// Headers with this `Content-Length`, and then no body.
     Promise(u64),
-    /// Silence.
+    /// No response at all.
     Silence,
-    /// No time for so many seconds.
+    /// This status, with this many seconds in `Retry-After`.
     Busy(u16, u32),
-    /// A file in this version, whose connection breaks after so many bytes of each answer.
+    /// A file with this `ETag`, whose connection closes after this many bytes of each response.
     Version(Bytes, &'static str, usize),
-    /// A file that the server calls encoded, although it is stored so.
+    /// A compressed file that the server declares with `Content-Encoding`, although it is stored in
+    /// that form.
     Encoded(Bytes),
-    /// For whoever shows this token.
+    /// The inner page for requests with this token, and 401 for others.
     Guarded(&'static str, Box<Page>),
-    /// For whoever shows this token. Others get these `WWW-Authenticate` headers.
+    /// The inner page for requests with this token. Others get 401 with these `WWW-Authenticate`
+    /// headers.
     Challenging(&'static str, Vec<String>, Box<Page>),
-    /// Another thing at each request; the last one stays.
+    /// A different page for each request. The last one is repeated.
     Changing(Vec<Page>),
 }
 
-/// What the server reads of a request.
+/// The parts of a request that the server uses.
 #[derive(Default)]
 struct Asked {
     path: String,
@@ -79,7 +81,7 @@ impl FileServer {
         format!("http://{}{path}", self.address)
     }
 
-    /// Paths that were asked for.
+    /// Returns the paths requested so far.
     pub(crate) fn seen(&self) -> Vec<String> {
         self.seen.lock().unwrap().clone()
     }
@@ -91,7 +93,7 @@ async fn answer(
     noted: &Mutex<Vec<String>>,
 ) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
-    // The start of TLS, which it does not speak.
+    // Refuse a TLS handshake, as a plain HTTP server does.
     if stream.fill_buf().await?.starts_with(b"\x16") {
         return stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
     }

@@ -1,4 +1,4 @@
-//! Images that are named by their id or name, against a server that answers as Glance does.
+//! Tests images that are named by ID or name, against a server that simulates Glance.
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
@@ -19,12 +19,12 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 const IMAGE: Uuid = Uuid::from_u128(0x2d0a_b8d9);
-/// The project of the login, and others.
+/// The project of baton's login. The next two are other projects.
 const OURS: &str = "1111";
 const THEIRS: &str = "2222";
 const FRIENDS: &str = "3333";
 
-/// A login whose first token has ended before its time.
+/// A login whose first token has been revoked.
 struct Login(Box<str>);
 
 impl Service for Login {
@@ -43,7 +43,7 @@ async fn with(record: Value) -> (FileServer, Rig) {
     with_pages(record, []).await
 }
 
-/// The same, with further or other pages.
+/// Like `with`, but with additional or replaced pages.
 async fn with_pages<const N: usize>(
     record: Value,
     more: [(&'static str, Page); N],
@@ -72,7 +72,7 @@ async fn with_pages<const N: usize>(
     (server, Rig::with(hasty(), Some(glance)))
 }
 
-/// As Glance 33 shows an image.
+/// Returns image metadata in the format of Glance 33.
 fn record() -> Value {
     json!({
         "id": IMAGE, "name": "debian", "status": "active", "visibility": "shared", "owner": THEIRS, "size": disk().len(),
@@ -122,7 +122,7 @@ async fn the_checksum_of_an_image_in_glance_does_not_open_it() {
     refused(rig.prepare(info).await, "404");
 }
 
-/// The login may see every image, and whoever belongs to the project of a node can name any.
+/// baton's login can see every image, and any member of a node's project can name any image.
 #[tokio::test]
 async fn a_machine_gets_images_of_its_own_projects_only() {
     for (visibility, owner, machine_of, may) in [

@@ -1,4 +1,5 @@
-//! Images from servers good and bad, as users name them, to what the agent would write.
+//! Tests the preparation of images, from the user's description to the content for the agent,
+//! against correct and faulty servers.
 
 use super::file_server::{FileServer, Page};
 use super::rig::{Rig, hasty, hex, node, refused, sha256};
@@ -144,7 +145,7 @@ async fn checksum_files_help_even_where_a_redirect_has_the_right_name() {
     );
 }
 
-/// The answers of a load balancer, and of a server that restarts while it sends.
+/// Simulates the responses of a load balancer, and a server that restarts during a transfer.
 #[tokio::test]
 async fn a_server_that_has_no_time_is_asked_again() {
     let disk = disk();
@@ -190,7 +191,7 @@ async fn an_operator_can_let_image_servers_redirect_to_their_storage() {
     assert_eq!(image.sha256(), sha256(&disk));
 }
 
-/// Each is refused within the limits, with a reason, and leaves nothing behind.
+/// Each case is refused within the limits and with a reason, and leaves nothing in the store.
 #[tokio::test]
 async fn bad_servers_and_lies_are_refused() {
     let disk = disk();
@@ -332,7 +333,7 @@ async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
         (&*sha256(&disk()), "raw")
     );
 
-    // What only the machine can unpack goes there as it is.
+    // An image that only the agent can convert is served unchanged.
     let file = convert(&["-c", "-o", "compression_type=zstd"]);
     let image = rig
         .prepare(json!({ "image_source": format!("file://{}", qcow2.display()) }))
@@ -343,7 +344,7 @@ async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
         (&*sha256(&file), "qcow2")
     );
 
-    // One that would pull a file of the conductor into the machine.
+    // An image with a backing file would copy a file of the conductor into the machine.
     let evil = rig.dir.path().join("evil.qcow2");
     let create = ["create", "-f", "qcow2", "-F", "raw", "-b"];
     assert!(

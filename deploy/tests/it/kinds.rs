@@ -4,7 +4,8 @@ use super::images::disk;
 use super::rig::{Rig, hasty, refused, sh, sha256};
 use serde_json::{Value, json};
 
-/// `instance_info` for what a command prints. It finds a disk in the file `disk`.
+/// Returns `instance_info` for an image that is the output of `command`. The command can read a
+/// disk image from the file `disk`.
 fn made_by(rig: &Rig, command: &str) -> Value {
     let dir = rig.dir.path();
     std::fs::write(dir.join("disk"), disk()).unwrap();

@@ -1,4 +1,4 @@
-//! The crate against peers: agents, image servers, and the tools that read what it writes.
+//! Integration tests against agents, image servers, and the tools that read this crate's output.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,7 +1,9 @@
-//! The real ironic-python-agent as a process writes an image that this crate serves to a disk that is a file.
+//! Runs the real ironic-python-agent, which writes an image that this crate serves to a disk backed
+//! by a file.
 //!
-//! The agent writes to disks by trade. So it runs where there are none but that file: `tests/agent/namespace.sh` sees to it,
-//! and `tests/agent/one_disk.py` names the file. It needs root: other users skip it, but not in CI.
+//! The agent overwrites disks, so it runs in a namespace that has no other disk:
+//! `tests/agent/namespace.sh` sets that up, and `tests/agent/one_disk.py` names the file. The test
+//! needs root. It is skipped for other users, except in CI.
 
 use super::images::disk;
 use super::rig::{Ended, NODE, Rig, hasty, object, sh};
@@ -104,7 +106,7 @@ fn start_agent(dir: &Path, disk: &str) -> Ended {
     Ended(agent.unwrap())
 }
 
-/// The part of the API that an agent calls. Gives the heartbeats.
+/// Serves the part of the API that an agent calls, and returns a channel with its heartbeats.
 async fn api() -> mpsc::UnboundedReceiver<Value> {
     let listener = TcpListener::bind((HOST, 6385)).await.unwrap();
     let (sender, heartbeats) = mpsc::unbounded_channel();
@@ -149,8 +151,8 @@ async fn api_answer(
     Ok(response)
 }
 
-/// The steps of this flow in the table by which the simulated agent answers: interface, name, priority, and whether a user may
-/// interrupt them.
+/// Returns the steps of this flow from the table of the simulated agent: interface, name, priority,
+/// and whether they are abortable.
 fn expected(flow: Flow) -> BTreeSet<(String, String, u64, Option<bool>)> {
     let table = include_str!("../../../bmc/sim/src/guest/agent/steps.txt");
     let rows = table.lines().filter(|row| !row.starts_with('#'));
@@ -182,13 +184,15 @@ async fn check_lists(client: &AgentClient, agent: &Agent, document: &NodeDocumen
             let priority = step["priority"].as_u64().unwrap();
             (text("interface"), text("step"), priority, says)
         });
-        // It has steps that run containers where it finds podman or docker, which this computer may have.
+        // The agent also lists container steps if it finds podman or docker, which this host may
+        // have.
         let steps = steps.filter(|(_, step, ..)| !step.contains("container"));
         assert_eq!(steps.collect::<BTreeSet<_>>(), expected(flow), "{flow:?}");
     }
 }
 
-/// What tells a conductor that an image did not arrive, or that the steps have to be listed again.
+/// Checks the errors from which a conductor detects a failed image download, or that the steps must
+/// be listed again.
 async fn check_failures(
     client: &AgentClient,
     agent: &Agent,
@@ -216,7 +220,8 @@ async fn check_failures(
     assert_eq!(state, CommandState::VersionMismatch);
 }
 
-/// A partition image is deployed as Nova describes it, made bootable, and rebuilt around its ephemeral partition.
+/// Deploys a partition image as Nova describes it, rebuilds it while preserving its ephemeral
+/// partition, and makes it bootable.
 async fn check_partition_image(
     rig: &Rig,
     client: &AgentClient,
@@ -457,7 +462,7 @@ async fn deploy(rig: Rig, device: String) {
         "write_image"
     );
 
-    // The image is on the disk, but for its partition table, and the config drive is behind it.
+    // The disk has the image, apart from the changed partition table, followed by the config drive.
     let mut written = vec![0; disk().len()];
     std::fs::File::open(&device)
         .unwrap()

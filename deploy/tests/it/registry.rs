@@ -73,7 +73,7 @@ impl<'a> Registry<'a> {
         }
     }
 
-    /// Uploads to the address that `to` makes of the digest, and gives the descriptor.
+    /// Uploads `content` to the URL that `to` builds from its digest, and returns the descriptor.
     fn put(&self, media_type: &str, content: &[u8], to: impl Fn(&str) -> String) -> Value {
         std::fs::write(self.dir.join("upload"), content).unwrap();
         let digest = format!("sha256:{}", sha256(content));
@@ -197,7 +197,7 @@ async fn the_login_is_that_of_the_instance_the_node_or_the_operator() {
     let (rig, mut node) = (rig(&options, false), node(&registry.info("", "")));
     login_at(&registry.host);
     rig.images.prepare(&node).await.unwrap();
-    // Although the image is in the store by now.
+    // The login is checked again, although the image is already in the store.
     login_at("another");
     refused(rig.images.prepare(&node).await, "image_pull_secret");
     node.driver_info = object(&json!({ "image_pull_secret": LOGIN }));

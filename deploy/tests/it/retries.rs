@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 
 #[tokio::test]
 async fn retry_after_cannot_shorten_the_pause_and_a_permanent_refusal_is_not_retried() {
-    // Pauses of 1 s and 2 s leave room for one retry.
+    // With backoffs of 1 s and 2 s, only one retry fits into the timeout.
     for (status, requests_max) in [(503, 2), (501, 1)] {
         let server = FileServer::start([("/disk", Page::Busy(status, 0))]).await;
         let rig = Rig::new(WebOptions {
@@ -29,7 +29,7 @@ async fn retry_after_cannot_shorten_the_pause_and_a_permanent_refusal_is_not_ret
     }
 }
 
-/// Takes one upload, and responds with this status and error code.
+/// Accepts one upload, responds with this status and error code, and returns the uploaded content.
 async fn respond(store: &TcpListener, status: u16, code: &str) -> Vec<u8> {
     let mut stream = BufReader::new(store.accept().await.unwrap().0);
     let (mut line, mut content) = (String::new(), Vec::new());

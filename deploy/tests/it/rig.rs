@@ -1,4 +1,5 @@
-//! A conductor's side without a cluster: stores in a folder of their own, and attempts that tests write down.
+//! The test fixture: the deployment side of a conductor without a cluster, with a store in a
+//! temporary folder and attempts that the tests define.
 
 use baton_config::sections::OciSection;
 use baton_deploy::boot::{Boots, LoaderPaths, Loaders};
@@ -29,7 +30,7 @@ use uuid::Uuid;
 /// The machine of every test.
 pub(crate) const NODE: NodeId = NodeId(Uuid::from_u128(7));
 
-/// A clock that stands.
+/// A clock that does not advance.
 pub(crate) struct Noon;
 
 impl Clock for Noon {
@@ -51,7 +52,7 @@ pub(crate) struct Rig {
     pub(crate) record: Arc<Mutex<Arc<NodeRecord>>>,
 }
 
-/// Impatient, and with servers on this machine allowed.
+/// Returns options with short timeouts and no retries, which allow servers on loopback.
 pub(crate) fn hasty() -> WebOptions {
     WebOptions {
         silence_max: Duration::from_millis(500),
@@ -70,7 +71,7 @@ impl Rig {
         Self::with(web, None)
     }
 
-    /// The same, with Glance.
+    /// Like `new`, but with Glance.
     pub(crate) fn with(web: WebOptions, glance: Option<Glance>) -> Self {
         Self::with_registries(web, glance, &OciSection::default())
     }
@@ -117,7 +118,7 @@ impl Rig {
         self.images.prepare(&node(&info)).await
     }
 
-    /// Serves one attempt on a port of this machine.
+    /// Serves the files of one attempt on `address`.
     pub(crate) async fn serve(&self, address: &str, attempt: Attempt) -> Serving {
         let loaders = Loaders::read(&LoaderPaths::default()).unwrap();
         let allowed = vec![self.dir.path().to_owned()];
@@ -167,7 +168,7 @@ pub(crate) struct Serving {
 }
 
 impl Serving {
-    /// The end of the last fetch, once it has come.
+    /// Waits until the last download has ended, and returns its final report.
     pub(crate) async fn last_fetch(&self) -> Fetch {
         for _ in 0..200 {
             let last = self.fetches.lock().unwrap().last().cloned();
@@ -220,7 +221,7 @@ pub(crate) fn refused(image: Result<Image, ImageError>, words: &str) {
     assert!(error.contains(words), "{words}: {error}");
 }
 
-/// What a script prints that must succeed.
+/// Runs a script that must succeed, and returns its standard output.
 pub(crate) fn sh(dir: &Path, script: &str) -> Vec<u8> {
     let output = Command::new("sh")
         .args(["-c", script])
@@ -231,7 +232,7 @@ pub(crate) fn sh(dir: &Path, script: &str) -> Vec<u8> {
     output.stdout
 }
 
-/// A program that ends with the test.
+/// A child process that is killed on drop.
 pub(crate) struct Ended(pub(crate) Child);
 
 impl Drop for Ended {

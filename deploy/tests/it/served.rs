@@ -1,4 +1,4 @@
-//! What machines and BMCs fetch, as they ask for it, and what other programs see in it.
+//! Tests the files that machines and BMCs download, and reads them with other programs.
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
@@ -50,7 +50,7 @@ async fn files() -> FileServer {
     .await
 }
 
-/// What curl says of a request: a client that is not ours.
+/// Sends a request with curl, as an independent client.
 fn curl(serving: &Serving, path: &str, args: &[&str]) -> Output {
     let url = format!("http://{}{path}", serving.address);
     let output = Command::new("curl")
@@ -96,7 +96,8 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
         (NODE, Item::Medium, 32_768, 2048)
     );
     assert_eq!(last.bytes, medium.len() as u64);
-    // Asked three times for a medium, the conductor has fetched its files once.
+    // After three requests for the medium, the conductor has downloaded each of its files only
+    // once.
     assert_eq!(server.seen().len(), 2);
 
     let iso = rig.dir.path().join("boot.iso");
@@ -120,7 +121,8 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
     xorriso(&["-osirrox", "on", "-extract", "/", out.to_str().unwrap()]);
     assert!(std::fs::read(out.join("vmlinuz")).unwrap() == vec![1; 3_000_001]);
     assert!(std::fs::read(out.join("initrd")).unwrap() == vec![2; 9_000_001]);
-    // Where there is no DHCP, the ramdisk finds its address in a file, by the label of the medium.
+    // Without DHCP, the ramdisk reads its address from a file on the medium, which it finds by its
+    // label.
     let found = std::fs::read_to_string(out.join("openstack/latest/network_data.json"));
     assert_eq!(found.unwrap(), network);
     assert!(xorriso(&["-pvd_info"]).contains("config-2"));
@@ -140,7 +142,7 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
     }
 }
 
-/// Kernels and ramdisks have no checksums.
+/// Kernels and ramdisks have no checksums, so a mix of two versions would go unnoticed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_boot_file_is_never_half_of_an_older_one() {
     let (old, new) = (vec![1; 2_000_000], vec![2; 2_000_000]);
@@ -280,7 +282,7 @@ async fn a_key_opens_only_the_files_that_it_was_given_for() {
     }
 }
 
-/// A virtual address leads the agent to any conductor.
+/// A virtual IP address may lead the agent to any conductor.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conductor_serves_the_image_that_another_one_has_prepared() {
     let server = FileServer::start([("/a.raw", Page::File(disk()))]).await;

@@ -30,7 +30,7 @@ fn tenant(vlan: u16) -> Value {
     json!({"mode": "access", "native_vlan": vlan})
 }
 
-/// With these ports of the switch, for an instance in VLAN 100.
+/// Returns a machine that is cabled to these switch ports, with an instance in VLAN 100.
 fn machine(numbers: &[u8]) -> Machine {
     Machine {
         state: ProvisionState::Deploying,
@@ -128,7 +128,7 @@ async fn sonic_gets_the_untagged_vlan_of_a_trunk_as_access_vlan() {
 async fn work_has_its_network_and_a_node_may_name_its_own() {
     use ProvisionState::{Cleaning, Rescuing};
     let mut peer = Peer::start();
-    // It is found by its name.
+    // Without a MAC address, the switch is found by its name.
     let switches = open(&peer, "mac_address =");
     let mut machine = machine(&[1]);
     machine.ports[0]["local_link_connection"]["switch_info"] = "leaf1".into();
@@ -137,7 +137,7 @@ async fn work_has_its_network_and_a_node_may_name_its_own() {
         (Cleaning, Ramdisk, "cleaning_network", 12, 12),
         (Rescuing, Ramdisk, "cleaning_network", 12, 10),
         (Cleaning, Nothing, "idle_network", 13, 13),
-        // This one is not allowed, and the machine has to leave its network all the same.
+        // This VLAN is not allowed, but the machine must leave its network regardless.
         (Cleaning, Nothing, "idle_network", 5, 999),
     ] {
         machine.state = state;

@@ -36,7 +36,7 @@ impl Peer {
         }
     }
 
-    /// Writes a `switch_config_file` with this switch. The lines of `more` count more than the usual ones.
+    /// Writes a `switch_config_file` with this switch. The lines in `more` override the defaults.
     pub(crate) fn file(&self, more: &str) -> PathBuf {
         let (port, folder) = (&self.port, self.folder.path());
         let text = format!(
@@ -49,14 +49,14 @@ impl Peer {
         path
     }
 
-    /// From now on the switch has this fault; `none` repairs it. The answer is that of [`Self::report`].
+    /// Injects a fault into the switch; `none` removes it. Returns the same as [`Self::report`].
     pub(crate) fn inject(&mut self, fault: &str) -> Value {
         writeln!(self.child.stdin.as_ref().expect("it is piped"), "{fault}").expect("it runs");
         let line = self.said.next().and_then(Result::ok).expect("it answers");
         serde_json::from_str(&line).expect("JSON")
     }
 
-    /// The VLANs by the names of the ports, the number of `requests`, and the list of `writes`.
+    /// Returns the VLANs by port name, the number of `requests`, and the list of `writes`.
     pub(crate) fn report(&mut self) -> Value {
         self.inject("")
     }

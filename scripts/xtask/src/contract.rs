@@ -1,4 +1,5 @@
-//! What programs that read the log rely on: the names in `event`, whatever the message says, and targets that Ironic has too.
+//! The contract for programs that read the log: the names in `event`, which do not change with the
+//! message text, and the targets that Ironic also has.
 
 #[path = "../../../tests/contract/kept.rs"]
 mod kept;

@@ -19,7 +19,7 @@ type Key = (&'static str, &'static str);
 
 struct Section {
     title: &'static str,
-    /// Which nodes use the keys.
+    /// A sentence that states which nodes use the keys.
     scope: &'static str,
     /// The interface whose driver properties are listed, except those of earlier sections.
     interface: Option<(Slot, &'static str)>,

@@ -1,6 +1,7 @@
 //! Tasks of this repository: `cargo run -p baton-xtask -- <task>`.
 //!
-//! `tidy` checks rules that the compiler and clippy do not know. `docs` writes the files that are generated from code.
+//! `tidy` checks rules that the compiler and clippy do not cover. `docs` writes the files that are
+//! generated from code.
 #![expect(clippy::print_stdout, reason = "the findings are the output")]
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Generated reports of the agent: only success has a result, and no step is lost.
+//! Property tests of agent reports: only a successful command has a result, and no step is lost.
 
 use super::*;
 use proptest::collection::vec;

@@ -1,4 +1,5 @@
-//! Generated beginnings of files: only what has the marks of a disk or a file system is written.
+//! Property tests of format detection: only files with the signature of a disk or a file system are
+//! accepted.
 
 use super::*;
 use proptest::collection::vec;
@@ -7,7 +8,7 @@ use proptest::sample::select;
 
 const TABLE: (usize, &[u8]) = (510, b"\x55\xaa");
 
-/// A head without any mark. No mark is made of the bytes from 0x80 to 0x9f alone.
+/// Generates a head without any signature. No signature consists only of bytes from 0x80 to 0x9f.
 fn background() -> impl Strategy<Value = Vec<u8>> {
     vec(0x80..0xa0_u8, 1..50).prop_map(|some| some.repeat(HEAD_BYTES / some.len() + 1))
 }

@@ -1,4 +1,5 @@
-//! How a registry lets baton in: by a password, or by a token from the service that its refusal names.
+//! Authentication at a registry: with a password, or with a token from the service that its
+//! challenge names.
 
 use super::reference::Reference;
 use crate::web::{Web, WebAddress};
@@ -10,7 +11,7 @@ use baton_model::secret::Secret;
 use serde_json::Value;
 use std::path::Path;
 
-/// Largest answer of a token service; a token with a chain of certificates has 5 KB.
+/// Maximum size of a token service's response. A token with a certificate chain has 5 KB.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// `user:password` in base64.
@@ -89,7 +90,8 @@ fn registry_name(host: &str) -> String {
     }
 }
 
-/// The client that meets the `challenge` ([`crate::web::WebError::challenge`]) with which `registry` has refused `web`.
+/// Returns a client that satisfies the `challenge` ([`crate::web::WebError::challenge`]) with which
+/// `registry` refused a request of `web`.
 pub(super) async fn answer(
     web: &Web,
     registry: &WebAddress,
@@ -115,7 +117,8 @@ pub(super) async fn answer(
             .find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.to_unescaped())
     };
-    // After a redirect, the repository has another name.
+    // Prefer the scope from the challenge, because after a redirect the repository has another
+    // name.
     let scope =
         parameter("scope").unwrap_or_else(|| format!("repository:{}:pull", image.repository));
     let query = form_urlencoded::Serializer::new(String::new())

@@ -1,13 +1,15 @@
-//! [`Manifest`]: what a registry says of an image, and which of its variants suits a machine (OCI Image Format 1.1).
+//! [`Manifest`]: a registry's description of an image, and the choice of the variant for a machine
+//! (OCI Image Format 1.1).
 
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The kinds that are asked for.
+/// The media types for the `Accept` header.
 pub(super) const MEDIA_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
 
-/// The values of the annotation `disktype` that Ironic takes, the preferred one first. `qemu` is qcow2, `applehv` is raw.
+/// The values of the annotation `disktype` that Ironic takes, the preferred one first. `qemu` is
+/// qcow2, `applehv` is raw.
 const DISK_TYPES: [&str; 4] = ["qcow2", "qemu", "raw", "applehv"];
 
 /// An index, which has `manifests`, or the manifest of one image, which has `layers`.
@@ -37,7 +39,8 @@ impl Descriptor {
         Some(as_linux(&self.platform.as_ref()?.architecture)).filter(|name| !name.is_empty())
     }
 
-    /// Lower is better; `None` for disks of other kinds. Without the annotation it may be a disk or a container.
+    /// Returns the preference of this entry, where lower is better, or `None` for an unsupported
+    /// disk type. An entry without the annotation may be a disk or a container, and ranks last.
     fn rank(&self) -> Option<usize> {
         match self
             .annotations
@@ -50,7 +53,7 @@ impl Descriptor {
     }
 }
 
-/// Registries have the names of Go and of Linux side by side.
+/// Converts Go's architecture names to those of Linux. Registries use both.
 fn as_linux(architecture: &str) -> &str {
     match architecture {
         "amd64" => "x86_64",

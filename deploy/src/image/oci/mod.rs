@@ -1,7 +1,8 @@
 //! [`Registries`]: disk images that are artifacts in container registries (OCI Distribution 1.1).
 //!
-//! A reference leads to one file, whose digest is its checksum; from there on it is an image like any other. The registry is asked at
-//! each deployment, also for a file that is in the store: tags move, and logins end.
+//! A reference resolves to one file whose digest is its checksum, and that file is then handled
+//! like any other image. The registry is queried for each deployment, even if the file is in the
+//! store, because tags can move and credentials can expire.
 
 mod login;
 mod manifest;
@@ -26,7 +27,8 @@ use std::sync::Arc;
 
 /// Largest manifest that registries have to take.
 const MANIFEST_BYTES_MAX: usize = 4 << 20;
-/// Manifests on the way to a file: an index may list indexes, which is rare already.
+/// Maximum number of manifests to follow to a file. An index may list other indexes, but even that
+/// is rare.
 const DEPTH_MAX: usize = 3;
 /// Longest reason in an error. It may quote a registry, and goes into the record of the node.
 const REASON_CHARS_MAX: usize = 600;
@@ -40,14 +42,14 @@ pub struct Registries {
 
 /// The file of an image.
 pub(super) struct Blob {
-    /// The client that the registry lets in.
+    /// A client that is authenticated at the registry.
     pub(super) web: Web,
     pub(super) address: WebAddress,
     pub(super) checksum: Checksum,
 }
 
 impl Registries {
-    /// A client. `web` are the options for image servers.
+    /// Creates a client. `web` holds the options for image servers.
     ///
     /// # Errors
     /// The CA certificates cannot be read.
@@ -103,7 +105,7 @@ impl Registries {
             };
             let checksum = digest(&layer.digest).ok_or(NO_DIGEST)?;
             let address = image.address(session.scheme, "blobs", &layer.digest);
-            // A registry may show manifests to everybody, and guard only the files.
+            // A registry may serve manifests anonymously and require a login only for blobs.
             if !session.has_logged_in
                 && let Some(challenge) = session.web.challenges(&address).await
             {
@@ -118,7 +120,7 @@ impl Registries {
         Err("its index leads only to further indexes".to_owned())
     }
 
-    /// The client that meets the challenge of the registry at `address`.
+    /// Returns a client that satisfies the challenge of the registry at `address`.
     async fn log_in(
         &self,
         address: &WebAddress,
@@ -172,7 +174,7 @@ impl Registries {
     }
 }
 
-/// How a registry has answered so far.
+/// The client, URL scheme and login state for the requests of one lookup.
 struct Session {
     web: Web,
     scheme: &'static str,

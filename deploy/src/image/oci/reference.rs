@@ -56,7 +56,8 @@ impl Reference {
         })
     }
 
-    /// Where one of its `manifests` or `blobs` is. `version` is its own, or a digest that was checked.
+    /// Returns the URL of one of the repository's `manifests` or `blobs`. `version` must be this
+    /// reference's version or a validated digest.
     pub(super) fn address(&self, scheme: &str, kind: &str, version: &str) -> WebAddress {
         let Self {
             host, repository, ..

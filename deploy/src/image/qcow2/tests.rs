@@ -1,4 +1,4 @@
-//! Images made here byte by byte, damaged ones, and those that QEMU makes.
+//! Tests with hand-built images, damaged images, and images made by QEMU.
 
 #![expect(
     clippy::indexing_slicing,
@@ -14,8 +14,8 @@ use std::process::Command;
 const CLUSTER: usize = 512;
 const SIZE: usize = 4 * CLUSTER + 100;
 
-/// A disk of five clusters: data, compressed data, zeros by flag, a hole, and a short last one. Its tables are in clusters 1
-/// and 2 of the file.
+/// Returns a qcow2 file and the disk in it. The disk has five clusters: data, compressed data,
+/// zeros by flag, a hole, and a short last one. The tables are in clusters 1 and 2 of the file.
 fn image() -> (Vec<u8>, Vec<u8>) {
     let mut file = vec![0; 7 * CLUSTER];
     let mut put = |at: usize, bytes: &[u8]| file[at..at + bytes.len()].copy_from_slice(bytes);
@@ -30,7 +30,8 @@ fn image() -> (Vec<u8>, Vec<u8>) {
     flate2::Compress::new(flate2::Compression::fast(), false)
         .compress_vec(&[7; CLUSTER], &mut packed, flate2::FlushCompress::Finish)
         .unwrap();
-    // Compressed data may begin anywhere; this begins in the middle of a sector and ends in the next one.
+    // Compressed data may begin anywhere; this begins in the middle of a sector and ends in the
+    // next one.
     let at = 5 * CLUSTER - 3;
     let entries = [
         3 * CLUSTER as u64,
@@ -105,7 +106,7 @@ fn images_that_refer_to_other_files_or_claim_too_much_are_refused() {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
-    /// Header and tables with anything in them end in an error or in a disk of the promised size.
+    /// Arbitrary damage to the header and tables gives an error or a disk within the size limit.
     #[test]
     fn damage_never_panics(
         damage in prop::collection::vec((0..3 * CLUSTER, any::<u8>()), 1..12),
@@ -122,7 +123,7 @@ proptest! {
     }
 }
 
-/// What QEMU makes of a disk is read as QEMU reads it.
+/// Images that QEMU converts from a disk are read back as that disk.
 #[test]
 fn images_of_qemu_are_read_byte_by_byte() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,11 +1,11 @@
-//! Generated ports: one counts as configured only if it has the wanted VLANs and no others.
+//! Property tests: a port counts as configured only if it has exactly the wanted VLANs.
 
 use super::*;
 use percent_encoding::percent_decode_str;
 use proptest::collection::btree_set;
 use proptest::prelude::*;
 
-/// Of few VLANs, so that two ports are often alike.
+/// Generates a port from few VLAN IDs, so that two ports are often equal.
 fn port() -> impl Strategy<Value = PortVlans> {
     let native = proptest::option::of(1..4_u16);
     (native, btree_set(1..5_u16, 0..4)).prop_map(|(native, tagged)| PortVlans {
@@ -14,7 +14,7 @@ fn port() -> impl Strategy<Value = PortVlans> {
     })
 }
 
-/// The habits in which switches differ.
+/// The quirks in which the responses of switches differ.
 #[derive(Clone, Copy, Debug)]
 struct Habits {
     uses_ranges: bool,

@@ -1,4 +1,5 @@
-//! Generated addresses: each part is found again, and no secret is shown or sent elsewhere.
+//! Property tests of URLs: each part is parsed correctly, and no secret is shown or sent to another
+//! host.
 
 use super::WebAddress;
 use proptest::option::of;
@@ -31,7 +32,7 @@ proptest! {
         prop_assert_eq!((address.host(), address.path()), (host, path));
     }
 
-    /// `/`, `?` and `#` end the host, so the user name would be taken for it.
+    /// `/`, `?` and `#` end the authority, so the user name would be mistaken for the host.
     #[test]
     fn a_password_that_was_not_encoded_is_never_shown(password in "[A-Z]{1,3}[/?#][A-Z]{0,3}") {
         if let Ok(address) = WebAddress::parse(&format!("http://user:{password}@host/a")) {

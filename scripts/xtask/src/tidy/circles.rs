@@ -1,12 +1,14 @@
-//! The modules of a crate do not import each other in a circle, so that each can be read after those that it imports.
+//! Checks that the modules of a crate have no import cycles, so that each can be read after the
+//! modules that it imports.
 //!
-//! A module may import from its parents. A name that a module only re-exports belongs to the module that defines it.
+//! A module may import from its parents. A name that a module only re-exports belongs to the module
+//! that defines it.
 
 use super::Finding;
 use super::tree::Tree;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A module, as its path from the root of the crate, or a name in it.
+/// The path of a module or item, from the root of the crate.
 type Path<'a> = Vec<&'a str>;
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
@@ -32,10 +34,11 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// What the modules of a crate use from it: names as seen from its root, and whether the module only re-exports them.
+/// For each module, the paths that it uses from its own crate, each with whether it is only
+/// re-exported.
 type Names<'a> = BTreeMap<Path<'a>, Vec<(Path<'a>, bool)>>;
 
-/// From which other modules each module imports. Parents do not count.
+/// Returns the modules that each module imports from, except its parents.
 fn imports<'a>(modules: &BTreeMap<Path<'a>, &'a str>) -> BTreeMap<Path<'a>, BTreeSet<Path<'a>>> {
     let mut names = Names::new();
     for (module, code) in modules {
@@ -55,8 +58,8 @@ fn imports<'a>(modules: &BTreeMap<Path<'a>, &'a str>) -> BTreeMap<Path<'a>, BTre
     names.iter().map(homes).collect()
 }
 
-/// The names that the code uses from the crate, its parents and its submodules, and further ones from other crates; and
-/// whether it re-exports them.
+/// Returns the paths that `code` uses, each with whether it is re-exported. They may include paths
+/// of other crates.
 fn used(code: &str) -> Vec<(Path<'_>, bool)> {
     let mut used = Vec::new();
     for start in ["use ", "crate::", "super::"] {
@@ -86,7 +89,7 @@ fn used(code: &str) -> Vec<(Path<'_>, bool)> {
     used
 }
 
-/// Reads a path such as `a::{b, c::D}` and returns what follows it.
+/// Parses a path such as `a::{b, c::D}` into `names`, and returns the remaining text.
 fn read<'a>(text: &'a str, before: &[&'a str], names: &mut Vec<Path<'a>>) -> &'a str {
     let text = text.trim_start();
     if let Some(mut rest) = text.strip_prefix('{') {
@@ -110,7 +113,8 @@ fn read<'a>(text: &'a str, before: &[&'a str], names: &mut Vec<Path<'a>>) -> &'a
     }
 }
 
-/// The same name as seen from the root of the crate; `None` if it belongs to another crate.
+/// Resolves `name`, as used in `module`, to a path from the root of the crate. Returns `None` if it
+/// belongs to another crate.
 fn from_root<'a>(
     name: &[&'a str],
     module: &[&'a str],
@@ -148,7 +152,7 @@ fn home<'a>(name: &[&'a str], names: &Names<'a>, steps: u8) -> Option<Path<'a>> 
     }
 }
 
-/// The shortest way from a module through its imports back to itself.
+/// Returns the shortest import cycle through `start`, as text.
 fn circle<'a>(
     start: &Path<'a>,
     imports: &BTreeMap<Path<'a>, BTreeSet<Path<'a>>>,
@@ -163,7 +167,8 @@ fn circle<'a>(
                     way.push(*before);
                 }
                 way.reverse();
-                // The same circle has the same text wherever it was entered.
+                // Start at the smallest module, so that a cycle has the same text wherever it was
+                // entered.
                 let first = way.iter().enumerate().min_by_key(|(_, module)| **module)?.0;
                 way.rotate_left(first);
                 way.push(way.first()?);

@@ -1,17 +1,17 @@
-//! The reference of `driver_info` has the keys that the code reads.
+//! Checks that the reference of `driver_info` has all keys that the code reads.
 //!
-//! The sources are searched as text. A function that reads `driver_info` is taken to read every
+//! The sources are searched as text. A function that reads `driver_info` is assumed to read every
 //! `snake_case` string that it contains, directly or through a constant of its file. A key that is
-//! built at run time, or passed in by another function, is not seen.
+//! built at run time, or passed in by another function, is not detected.
 
 use super::Finding;
 use super::tree::Tree;
 use crate::driver_info;
 
-/// What a function contains that reads `driver_info`.
+/// Code patterns that mark a function as a reader of `driver_info`.
 const READS: &[&str] = &["driver_info.to_map()", "driver_info[", "driver_info]"];
 
-/// The parsers of `driver_info`: all functions here read it.
+/// The folder of the `driver_info` parsers. All functions in it count as readers.
 const PARSERS: &str = "model/src/driver/";
 
 /// Strings in such functions that are not keys.

@@ -1,12 +1,13 @@
-//! Crates depend on each other, and on confined libraries, only as the layering says.
+//! Checks that crates depend on each other, and on confined libraries, only as the layering allows.
 //!
-//! `model <- config <- bmc, compute, deploy, cluster, actors, api <- the binary and the chaos tests`; siblings meet through `model::port`.
-//! A simulator is above the client that it is for, whose tests use it.
+//! `model <- config <- bmc, compute, deploy, cluster, actors, api <- the binary and the chaos
+//! tests`. Crates of the same layer are connected through `model::port`. A simulator is one layer
+//! above its client, whose tests use it.
 
 use super::Finding;
 use super::tree::Tree;
 
-/// Crate, and which of ours it may use.
+/// Each crate, with the workspace crates that it may depend on.
 const EDGES: &[(&str, &[&str])] = &[
     ("baton-model", &[]),
     ("baton-config", &["baton-model"]),
@@ -47,7 +48,8 @@ const EVERY_LAYER: &[&str] = &[
     "baton",
 ];
 
-/// Library, and the crates that confine it. Tests may hold one against it anywhere.
+/// Each confined library, with the only crates that may depend on it. Any crate may use it as a
+/// dev-dependency.
 const CONFINED: &[(&str, &[&str])] = &[
     ("openraft", &["baton-cluster", "baton-chaos-tests"]),
     ("openraft-rt", &["baton-cluster", "baton-chaos-tests"]),
@@ -61,7 +63,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("flate2", &["baton-deploy", "baton-bmc"]),
 ];
 
-/// What `model` must not even be able to reach: it decides, it does not act.
+/// Libraries that `model` must not depend on, because it only decides and performs no I/O.
 const NEVER_IN_MODEL: &[&str] = &[
     "tokio",
     "tokio-util",

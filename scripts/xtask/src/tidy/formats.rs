@@ -1,4 +1,5 @@
-//! A test freezes the bytes of each version of a stored format: `cluster/tests/it/format/v01.rs` and so on.
+//! Checks that each version of a stored format has a test that freezes its bytes:
+//! `cluster/tests/it/format/v01.rs` and so on.
 
 use super::Finding;
 use super::tree::Tree;

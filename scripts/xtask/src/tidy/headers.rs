@@ -1,4 +1,4 @@
-//! Every Rust file opens with `//!`: what it owns and the one thing to know.
+//! Checks that every Rust file starts with a `//!` comment, which states its responsibility.
 
 use super::Finding;
 use super::tree::Tree;

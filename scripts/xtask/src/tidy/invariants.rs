@@ -1,4 +1,4 @@
-//! Every invariant of the chaos tests has its row in their README.
+//! Checks that every invariant of the chaos tests has a row in their README.
 
 use super::Finding;
 use super::tree::Tree;

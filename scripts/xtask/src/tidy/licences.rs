@@ -1,5 +1,6 @@
-//! Every dependency has a licence that `deny.toml` allows. `cargo deny` also reads the licence texts and looks for banned crates, and
-//! takes minutes to install; it runs at night.
+//! Checks that every dependency has a licence that `deny.toml` allows. `cargo deny` also reads the
+//! licence texts and looks for banned crates, but takes minutes to install, so it runs only in the
+//! nightly job.
 
 use super::Finding;
 use anyhow::{Context as _, ensure};
@@ -38,8 +39,9 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<Finding>> {
         .collect())
 }
 
-/// Whether an SPDX expression can be met by what is allowed. `OR` is taken to bind more tightly than `AND`, as in all expressions with
-/// brackets; where it does not, too much is refused and never too little.
+/// Whether the allowed licences satisfy an SPDX expression. Brackets are dropped and `OR` binds
+/// more tightly than `AND`, which matches how brackets are used in practice. For other expressions
+/// this may refuse too much, but never too little.
 fn is_allowed(expression: &str, allowed: &[&str]) -> bool {
     let plain = expression.replace(['(', ')'], "").replace('/', " OR ");
     plain.split(" AND ").all(|part| {

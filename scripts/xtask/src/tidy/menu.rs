@@ -1,4 +1,4 @@
-//! Readers can find every page of the manual: in the menu of the site, and from the README.
+//! Checks that every page of the manual is in the menu of the site and is linked from the README.
 
 use super::Finding;
 use super::paths::linked;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 const MENU: &str = "scripts/site.yml";
 const README: &str = "README.md";
 
-/// What the README need not link page by page: the start page of the site, and two folders.
+/// Pages that the README need not link individually: the start page of the site, and two folders.
 const NOT_IN_README: &[&str] = &["docs/index.md", "docs/adr/", "docs/reference/errors/"];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {

@@ -26,7 +26,7 @@ pub(crate) struct Finding {
     path: String,
     /// The line, where there is one.
     line: Option<usize>,
-    /// What is wrong and what to do.
+    /// The violation and how to fix it.
     text: String,
 }
 

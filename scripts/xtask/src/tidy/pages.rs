@@ -1,4 +1,4 @@
-//! Every error code has a page under `docs/reference/errors`, and every page a code.
+//! Checks that every error code has a page under `docs/reference/errors`, and every page a code.
 
 use super::Finding;
 use super::tree::Tree;
@@ -36,14 +36,14 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     unwritten.chain(unused).chain(shapeless).collect()
 }
 
-/// What every page answers.
+/// The headings that every page must have.
 const HEADINGS: &[&str] = &["Cause", "Check", "Remedy"];
 
 fn page(code: &str) -> String {
     format!("{FOLDER}/{code}.md")
 }
 
-/// Codes in the sources, each with the first place that names it.
+/// Returns the error codes in the sources, each with the file and line of its first occurrence.
 fn codes(tree: &Tree) -> BTreeMap<&str, (&str, usize)> {
     let mut codes = BTreeMap::new();
     for (path, text) in tree.rust() {

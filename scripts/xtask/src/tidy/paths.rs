@@ -1,5 +1,5 @@
-//! Each file that a page names exists: in `backticks` from the root of the repository or from the
-//! page, in links from the page. So does each heading that a link names.
+//! Checks that the files and headings that Markdown pages refer to exist. A path in backticks is
+//! relative to the root of the repository or to the page; a link is relative to the page.
 
 use super::Finding;
 use super::tree::Tree;
@@ -46,7 +46,8 @@ fn is_path(word: &str, tops: &BTreeSet<&str>) -> bool {
     top.is_some_and(|top| tops.contains(top)) && word.chars().all(is_plain)
 }
 
-/// The sources and pages that the links in `text` lead to: path from the root, and anchor.
+/// Returns the targets of the links in `text` that are sources or pages, each as a path from the
+/// root and an anchor.
 pub(super) fn linked<'a>(
     page: &'a str,
     text: &'a str,

@@ -1,5 +1,5 @@
-//! The workspace has a higher version than every release in `tests/released`, so that operators
-//! can tell the versions apart during an upgrade.
+//! Checks that the workspace has a higher version than every release in `tests/released`, so that
+//! operators can distinguish the versions during an upgrade.
 
 use super::Finding;
 use super::tree::Tree;

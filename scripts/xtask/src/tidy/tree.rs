@@ -4,13 +4,13 @@ use anyhow::Context as _;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Folders that are built, fetched or not ours to judge.
+/// Folders with build output, downloads or third-party files.
 const SKIPPED: &[&str] = &["target", ".git", ".venv", "node_modules"];
 
-/// Larger files are data, not text that somebody wrote.
+/// Larger files are generated data and are skipped.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Path from the root, with `/`, to text.
+/// The text of each file, by its `/`-separated path from the root.
 pub(crate) struct Tree(BTreeMap<String, String>);
 
 impl Tree {
@@ -85,7 +85,8 @@ impl Tree {
         self.0.get(path).map(String::as_str)
     }
 
-    /// Names of the files that stand in `folder` itself and end in `ending`, without that ending.
+    /// Returns the names of the files directly in `folder` that end in `ending`, without that
+    /// ending.
     pub(crate) fn names<'a>(
         &'a self,
         folder: &'a str,

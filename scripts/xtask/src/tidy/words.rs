@@ -1,9 +1,11 @@
-//! No text names the machine it was written on, and none was left half merged or half done.
+//! Checks that no file contains a path of a developer's machine, a merge conflict marker or a
+//! marker of unfinished work.
 
 use super::Finding;
 use super::tree::Tree;
 
-/// Words as two parts, so that this file does not find itself; and why they must not stand in a file.
+/// The forbidden strings, each with the reason. They are split in two so that this file does not
+/// match itself.
 const WORDS: &[(&str, &str, &str)] = &[
     (
         "/ho",
@@ -49,7 +51,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// Whether `word` stands in `line` other than inside of a longer path or name.
+/// Whether `word` occurs in `line` other than inside a longer path or name.
 fn starts_a_word(line: &str, word: &str) -> bool {
     let inside = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '}' | '*');
     line.match_indices(word).any(|(at, _)| {

@@ -1,4 +1,4 @@
-//! Generated indexes: the chosen disk suits the machine, and no better one is passed over.
+//! Property tests of indexes: the chosen disk is the best one that suits the machine.
 
 use super::{Manifest, choose};
 use proptest::collection::vec;
@@ -8,7 +8,7 @@ use proptest::sample::select;
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Names of architectures, each with the one that it stands for.
+/// Architecture names, each with a number that is equal for aliases.
 const ARCHITECTURES: &[(&str, u8)] = &[
     ("amd64", 1),
     ("x86_64", 1),
