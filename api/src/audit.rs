@@ -1,8 +1,8 @@
-//! The audit log: who wanted to change what, from where, and what came of it. One line of JSON for each call, refused ones
-//! included.
+//! The audit log: who requested which change, from where, and with what result. One line of JSON
+//! for each call, including refused calls.
 //!
-//! Each line has the hash of the line before it, so a line that was changed, added or removed is noticed ([`check`]). Reads, and
-//! the calls of deploy agents, are not in it.
+//! Each line has the hash of the previous line, so a changed, added or removed line is detected
+//! ([`check`]). Reads and calls of deploy agents are not logged.
 
 use crate::http::identity::{Identity, Peer};
 use crate::http::out::time;
@@ -21,18 +21,19 @@ use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// A file that has grown larger is followed by a new one. A line has some 400 bytes, so 64 MiB are 160,000 calls.
+/// The file is rotated at this size. A line has about 400 bytes, so 64 MiB are 160,000 calls.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 /// Files that are kept besides the current one: half a gigabyte.
 const OLD_FILES_MAX: u32 = 8;
 /// Characters of a body that are kept. A config drive has millions.
 const BODY_CHARS_MAX: usize = 2000;
-/// The field with what somebody types on a console, which may be a password.
+/// The field with console input, which may be a password.
 pub(crate) const KEYSTROKES: &str = "keystrokes";
-/// What the first line of all has in place of a hash.
+/// The `previous` hash of the very first line.
 const FIRST: &str = "none";
 
-/// What a call wanted, as the API that answered it has understood it; among the extensions of its response.
+/// The caller and body of a request. The API that handled the request puts this into the response's
+/// extensions.
 #[derive(Clone)]
 pub(crate) struct AuditedCall {
     pub(crate) who: Identity,
@@ -53,7 +54,7 @@ struct End {
 }
 
 impl AuditLog {
-    /// Goes on where the file ends.
+    /// Opens the log for appending, and continues its hash chain.
     pub(crate) fn open(path: &Path, clock: Arc<dyn Clock>) -> io::Result<Self> {
         let file = append(path)?;
         let mut written = std::fs::read(path)?;
@@ -75,7 +76,7 @@ impl AuditLog {
         })
     }
 
-    /// What has to be known of a request before it is answered; `None` if it changes nothing.
+    /// Captures the fields of a request before it is handled; `None` if the request is not audited.
     pub(crate) fn before<B>(request: &Request<B>) -> Option<Map<String, Value>> {
         let path = request.uri().path();
         let route = path.strip_prefix("/v1").unwrap_or(path);
@@ -92,7 +93,8 @@ impl AuditLog {
         line.as_object().cloned()
     }
 
-    /// Writes the line. A disk that is full does not keep anybody from working, but the log says what is missing.
+    /// Writes the line. A failed write, such as on a full disk, is logged as an error and does not
+    /// fail the request.
     pub(crate) fn after(&self, mut line: Map<String, Value>, response: &Response) {
         let mut set = |key: &str, value: Value| line.insert(key.to_owned(), value);
         set("at", json!(time(self.clock.wall())));
@@ -118,7 +120,7 @@ impl AuditLog {
                 name.push(format!(".{number}"));
                 PathBuf::from(name)
             };
-            // Somebody may have moved the file to another place already.
+            // The file may have been moved away already.
             if self.path.exists() {
                 for number in (1..OLD_FILES_MAX).rev() {
                     if old(number).exists() {
@@ -135,7 +137,7 @@ impl AuditLog {
         let mut text = Value::Object(line).to_string();
         text.push('\n');
         if let Err(error) = end.file.write_all(text.as_bytes()) {
-            // The next line does not begin in the middle of this one.
+            // Removes the partial line, so that the next line starts cleanly.
             end.file.set_len(end.bytes)?;
             return Err(error);
         }
@@ -151,13 +153,13 @@ fn append(path: &Path) -> io::Result<File> {
     options.create(true).append(true).open(path)
 }
 
-/// Keys are sorted, so a line has one text only.
+/// Hashes a line. Keys are sorted, so the serialization is canonical.
 fn hash_of(line: &Map<String, Value>) -> String {
     let text = Value::Object(line.clone()).to_string();
     HEXLOWER.encode(&Sha256::digest(text.as_bytes()))
 }
 
-/// The text of a body without its secrets, cut.
+/// Returns the text of a body, truncated and with secrets masked.
 fn body(bytes: &[u8]) -> Value {
     let mut value = match parse_json(bytes) {
         Ok(value) => value,
@@ -176,10 +178,10 @@ fn body(bytes: &[u8]) -> Value {
     text.into()
 }
 
-/// Checks files of an audit log, the oldest first; how many calls they hold.
+/// Verifies the files of an audit log, given oldest first. Returns the number of calls in them.
 ///
 /// # Errors
-/// Where something was changed, added or removed.
+/// The position where a line was changed, added or removed.
 pub fn check(files: &[PathBuf]) -> Result<u64, String> {
     let (mut calls, mut last) = (0, None::<String>);
     for path in files {

@@ -20,16 +20,16 @@ use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
-/// Largest answer that is read.
+/// Maximum size of a response.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
-/// How long one request may take: a failover, and a change of the membership.
+/// Timeout of one request: enough for a failover or a membership change.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// The version of the Bare Metal API that is spoken: the newest that the other side knows.
+/// The Bare Metal API version to request: the newest that the server supports.
 const VERSION: &str = "latest";
 
-/// Why something was not done for whoever asked.
+/// A failure of a client operation, with a message for the user.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
 pub struct ClientError {
@@ -39,7 +39,7 @@ pub struct ClientError {
 }
 
 impl ClientError {
-    /// In these words, without a deeper reason.
+    /// Creates an error with this message and no source.
     #[must_use]
     pub fn new(what: impl Into<String>) -> Self {
         Self {
@@ -48,7 +48,7 @@ impl ClientError {
         }
     }
 
-    /// `what` went wrong for this reason.
+    /// Returns a function for `map_err` that wraps a source error with the message `what`.
     pub fn because<E: Into<Box<dyn Error + Send + Sync>>>(what: String) -> impl FnOnce(E) -> Self {
         move |source| Self {
             what,
@@ -73,18 +73,19 @@ pub fn error_text(response: &Value) -> Option<String> {
         })
 }
 
-/// Speaks to one server.
+/// A JSON client for one server.
 #[derive(Debug)]
 pub struct Client {
     http: hyper_util::client::legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
-    /// Where it is, without a path.
+    /// The server's URL, without a path.
     pub base: String,
-    /// What each request says of its sender.
+    /// Name and value of the authentication header.
     credentials: Option<(&'static str, String)>,
 }
 
 impl Client {
-    /// Speaks to the server at `base`, such as `http://127.0.0.1:6386`. With `https` it trusts the authorities of this system.
+    /// Creates a client for `base`, such as `http://127.0.0.1:6386`. With `https` it trusts the
+    /// system's certificate authorities.
     #[must_use]
     pub fn new(base: String) -> Self {
         let authorities = if base.starts_with("https:") {
@@ -95,7 +96,8 @@ impl Client {
         Self::trusting(base, authorities, None)
     }
 
-    /// Speaks to whoever shows a certificate of these authorities: for `name`, or else for the host in `base`.
+    /// Creates a client that trusts these authorities. The certificate must be valid for `name`, or
+    /// else for the host in `base`.
     #[must_use]
     pub fn trusting(
         base: String,
@@ -120,17 +122,17 @@ impl Client {
         }
     }
 
-    /// Shows the token of an admin endpoint.
+    /// Authenticates with the token of an admin endpoint.
     pub fn authenticate(&mut self, token: &str) {
         self.credentials = Some(("authorization", format!("Bearer {token}")));
     }
 
-    /// Shows a token of Keystone.
+    /// Authenticates with a Keystone token.
     pub fn authenticate_with_token(&mut self, token: &str) {
         self.credentials = Some(("x-auth-token", token.to_owned()));
     }
 
-    /// Shows a name and a password.
+    /// Authenticates with HTTP Basic.
     pub fn authenticate_as(&mut self, user: &str, password: &str) {
         let pair = STANDARD.encode(format!("{user}:{password}"));
         self.credentials = Some(("authorization", format!("Basic {pair}")));
@@ -150,10 +152,10 @@ impl Client {
             .expect("method, path and headers are well formed")
     }
 
-    /// Sends a request; the status and the answer, null if it is empty.
+    /// Sends a request. Returns the status and the response body, which is null if empty.
     ///
     /// # Errors
-    /// There is no answer in time, or it is no JSON.
+    /// No response arrives in time, or it is not JSON.
     pub async fn send(
         &self,
         method: Method,
@@ -183,11 +185,11 @@ impl Client {
         }
     }
 
-    /// Sends a `POST` whose response has a JSON document in each line, and passes them to
-    /// `on_line` as they arrive. Returns the status, and the body of an error response.
+    /// Sends a `POST` whose response has a JSON document in each line, and passes them to `on_line`
+    /// as they arrive. Returns the status, and the body of an error response.
     ///
     /// # Errors
-    /// The response pauses for too long, breaks off, or is no JSON.
+    /// The response pauses for too long, breaks off, or is not JSON.
     pub async fn post_for_lines(
         &self,
         path: &str,
@@ -219,10 +221,10 @@ impl Client {
         exchange.await.map_err(ClientError::because(what))
     }
 
-    /// Writes the answer to a new file, whole or not at all; how many bytes it has.
+    /// Downloads the response to a new file, atomically. Returns its size in bytes.
     ///
     /// # Errors
-    /// The file exists or cannot be written, or the answer does not come whole.
+    /// The file exists or cannot be written, or the response is incomplete.
     pub async fn download(&self, path: &str, file: &Path) -> Result<u64, ClientError> {
         if file.exists() {
             let what = format!("{} already exists", file.display());

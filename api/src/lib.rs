@@ -1,24 +1,25 @@
 //! The Bare Metal v1 REST API and the admin endpoint.
 //!
-//! Reads come from the replicated state in memory, after a read barrier. Edits are proposed to the cluster from
-//! whichever conductor was asked; work on a machine is handed to its owner through a port. This crate knows neither
-//! actors nor Raft: it meets them as `model::port` traits.
+//! Reads come from the replicated state in memory, after a read barrier. The conductor that
+//! receives an edit proposes it to the cluster; work on a machine is sent to the node's conductor.
+//! This crate depends on neither actors nor Raft: it uses them through the traits in `model::port`.
 //!
-//! | folder | holds |
+//! | folder | content |
 //! |---|---|
 //! | `listen/` | sockets and TLS |
-//! | `http/` | one request in, one reply out; knows no resource |
+//! | `http/` | request handling that is independent of any resource |
 //! | `cluster/` | the replicated state, read barriers, proposals, work for the owners of nodes |
-//! | `resource/` | what all resources have in common: fields, filters, pages, creating and patching |
+//! | `resource/` | code shared by all resources: fields, filters, pages, creating and patching |
 //! | `v1/` | the routes, and one file or folder per resource |
-//! | `admin/` | the admin endpoint and its page |
-//! | `notifications/` | the way of notifications to the message broker; their payloads are in `v1/` |
+//! | `admin/` | the admin endpoint and the dashboard |
+//! | `notifications/` | delivery of notifications to the broker; their payloads are in `v1/` |
 //!
-//! Arrows: `v1` → `resource` → `cluster` → `http` ← `listen`, and nobody back.
+//! Dependencies go in one direction only: `v1` → `resource` → `cluster` → `http` ← `listen`.
 //!
-//! The wire contract (statuses, texts, shapes, gates by microversion) is Ironic's; where Ironic is known to be wrong
-//! the safe behaviour is implemented instead and noted beside the code. `v1::routes` is the one table of endpoints, from
-//! which the router, the gates, the policy names and `docs/reference/compatibility.md` all come.
+//! The wire contract (statuses, texts, shapes, minimum microversions) is Ironic's. Where Ironic is
+//! known to be wrong, the safe behaviour is implemented instead, with a comment beside the code.
+//! `v1::routes` is the single table of endpoints, from which the router, the version checks, the
+//! policy names and `docs/reference/compatibility.md` are derived.
 
 mod admin;
 mod audit;

@@ -1,5 +1,6 @@
-//! The listeners of a conductor, each on its own address: the public API, the admin endpoint, and what machines need while they are
-//! deployed. So the network of the machines reaches nothing else.
+//! The listeners of a conductor, each on its own address: the public API, the admin endpoint, and
+//! the deploy listener for machines. The separate addresses keep the machines' network away from
+//! everything else.
 
 use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
@@ -34,14 +35,14 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// The certificates of both listeners, where they have any.
+/// The certificates of the public and the admin listener, if configured.
 pub struct Certificates {
     public: Option<Arc<Certificate>>,
     admin: Option<Arc<Certificate>>,
 }
 
 impl Certificates {
-    /// Reads what the configuration names, and checks that Keystone's can be read.
+    /// Loads the configured certificates, and checks that Keystone's CA file can be read.
     ///
     /// # Errors
     /// [`CertificateError`]
@@ -63,14 +64,14 @@ impl Certificates {
     }
 }
 
-/// Answers machines that fetch files.
+/// The handler that serves boot files and images to machines.
 #[derive(Clone)]
 pub struct MachineFiles(Arc<Answerer>);
 
 type Answerer = dyn Fn(IpAddr, Request<()>) -> BoxFuture<'static, Response> + Send + Sync;
 
 impl MachineFiles {
-    /// Files that `answer` gives, told who asks.
+    /// Wraps `handler`, which gets the client's address and the request.
     pub fn new<F, A, B>(answer: F) -> Self
     where
         F: Fn(IpAddr, Request<()>) -> A + Send + Sync + 'static,
@@ -88,31 +89,33 @@ impl MachineFiles {
 /// A listener could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum ListenError {
-    /// Its address cannot be used.
+    /// The address cannot be bound.
     #[error("could not listen on {address} ({option})")]
     Address {
-        /// Which.
+        /// The address to listen on.
         address: SocketAddr,
-        /// The option that names it.
+        /// The configuration option that sets the address.
         option: &'static str,
-        /// The system's answer.
+        /// The error from the operating system.
         #[source]
         source: io::Error,
     },
-    /// What is changed through it could not be noted.
+    /// The audit log, which records changes made through the listeners, cannot be opened.
     #[error("could not open the audit log {} ([log] audit_file)", path.display())]
     Audit {
-        /// The file.
+        /// The path of the audit log.
         path: PathBuf,
-        /// The system's answer.
+        /// The error from the operating system.
         #[source]
         source: io::Error,
     },
 }
 
-/// Answers a request to the admin endpoint, which has the Bare Metal API too. `is_open`: everybody may use that anyway.
+/// Handles a request to the admin listener, which also serves the Bare Metal API. `is_open` means
+/// that this API needs no authentication.
 ///
-/// With Keystone and without a configured token, callers log in as at the API. Browsers are refused for the pages of others.
+/// With Keystone and without a configured token, callers log in as at the API. Cross-site browser
+/// requests are refused.
 pub async fn answer_operator<B>(
     operators: &AdminApi,
     api: &PublicApi,
@@ -153,7 +156,7 @@ where
     }
 }
 
-/// `answer`, with a line in the audit log for each request that changes something.
+/// Wraps `handler` to write an audit log line for each modifying request.
 fn audited<F, A>(
     log: Option<Arc<AuditLog>>,
     answer: F,
@@ -174,7 +177,8 @@ where
             let (Some(log), Some(line)) = (log, line) else {
                 return answering.await;
             };
-            // In a task of its own, which goes on when the client does not wait for the answer.
+            // A separate task finishes the request and its audit line even if the client
+            // disconnects.
             let answered = tokio::spawn(async move {
                 let response = answering.await;
                 log.after(line, &response);
@@ -188,7 +192,7 @@ where
     }
 }
 
-/// Both listeners, serving until they are closed.
+/// The running listeners of a conductor.
 pub struct Listeners {
     api: PublicApi,
     changes: Arc<Changes>,
@@ -201,7 +205,7 @@ pub struct Listeners {
 }
 
 impl Listeners {
-    /// Opens them on the runtime of the caller.
+    /// Opens the listeners on the current runtime.
     ///
     /// # Errors
     /// [`ListenError`]
@@ -293,12 +297,12 @@ impl Listeners {
         })
     }
 
-    /// Takes over reloaded options.
+    /// Applies reloaded options.
     pub fn set_options(&self, options: ApiOptions) {
         self.api.set_options(options);
     }
 
-    /// Takes no new requests, and waits for those that are being answered.
+    /// Stops accepting requests, and waits for those in flight.
     pub fn close(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             self.stop.send_replace(true);
@@ -312,7 +316,7 @@ impl Listeners {
     }
 }
 
-/// Serves `answer` on `address` until told to stop.
+/// Serves requests on `address` with `handler` until `stop` is set.
 async fn listen<F, A>(
     address: SocketAddr,
     option: &'static str,

@@ -1,4 +1,4 @@
-//! What the configuration decides about the API.
+//! The configuration options of the API.
 
 use baton_config::Config;
 use baton_config::sections::{ApiSection, AuthStrategy, KeystoneSection, LesseeSource};
@@ -9,15 +9,16 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-/// How callers are told apart; `[DEFAULT]auth_strategy`.
+/// How callers are authenticated: `[DEFAULT]auth_strategy`.
 #[derive(Clone, Debug, Default)]
 pub enum Auth {
     /// Everybody is an administrator.
     #[default]
     NoAuth,
-    /// By the users and bcrypt hashes of this file; every known user is an administrator.
+    /// HTTP Basic with the users and bcrypt hashes of this file. A user without a role is an
+    /// administrator.
     HttpBasic(PathBuf),
-    /// By tokens of this Keystone, with the roles and projects that they have there.
+    /// Keystone tokens, with their roles and projects.
     Keystone(KeystoneSection),
 }
 
@@ -26,11 +27,13 @@ pub enum Auth {
 pub struct ApiOptions {
     /// `[api]public_endpoint`: the base of every link. Unset: what the client used to get here.
     pub public_endpoint: Option<Box<str>>,
-    /// `[oslo_middleware]enable_proxy_headers_parsing`: believe `X-Forwarded-Proto` and `X-Forwarded-Host`.
+    /// `[oslo_middleware]enable_proxy_headers_parsing`: believe `X-Forwarded-Proto` and
+    /// `X-Forwarded-Host`.
     pub proxy_headers: bool,
     /// `[api]max_limit`: the most items of one page, and the default.
     pub max_limit: usize,
-    /// `[conductor]node_lock_wait`: how long an edit waits for a node's lock before the client gets Ironic's 409.
+    /// `[conductor]node_lock_wait`: how long an edit waits for a node's lock before the client gets
+    /// Ironic's 409.
     pub node_lock_wait: Duration,
     /// `[DEFAULT]default_conductor_group`.
     pub default_conductor_group: Box<str>,
@@ -38,31 +41,33 @@ pub struct ApiOptions {
     pub default_resource_class: Option<Box<str>>,
     /// `[conductor]allow_deleting_available_nodes`.
     pub allow_deleting_available_nodes: bool,
-    /// How callers are told apart.
+    /// How callers are authenticated.
     pub auth: Auth,
     /// The listener speaks TLS, so links begin with `https`.
     pub tls: bool,
     /// Enabled hardware types and interfaces.
     pub enabled: Enabled,
-    /// `[api]ramdisk_heartbeat_timeout`: the longest time between two calls of a deploy agent.
+    /// `[api]ramdisk_heartbeat_timeout`: the longest time between two heartbeats of a deploy agent.
     pub heartbeat_timeout: Duration,
-    /// `[api]restrict_lookup`: agents find only nodes whose machine may run one.
+    /// `[api]restrict_lookup`: agents can look up only nodes in a state in which an agent may run.
     pub restrict_lookup: bool,
-    /// `[deploy]agent_networks`
+    /// `[deploy]agent_networks`: the networks from which deploy agents may call.
     pub agent_networks: Vec<String>,
-    /// What nodes can use without naming it themselves.
+    /// The defaults that the configuration provides for nodes that do not set their own.
     pub provided: Provided,
-    /// `[auto_discovery]driver`, if that is enabled: machines without a node get one of this hardware type.
+    /// `[auto_discovery]driver`, if that is enabled: machines without a node get one of this
+    /// hardware type.
     pub discovery_driver: Option<Box<str>>,
-    /// `[inspector]`
+    /// The options of `[inspector]`.
     pub inspection: InspectionOptions,
-    /// `[agent]require_tls`
+    /// `[agent]require_tls`: the callback URL of an agent must use `https`.
     pub require_tls: bool,
     /// `[agent]enable_bios_bootloader_install`: the agent may run GRUB from an image.
     pub bios_bootloader: bool,
     /// `[notifier]compute_user`: the compute service's user, as `X-User-Name` names it.
     pub compute_user: Option<Box<str>>,
-    /// `[conductor]automatic_lessee_source`: the project that a node is leased to when it is deployed.
+    /// `[conductor]automatic_lessee_source`: the project that a node is leased to when it is
+    /// deployed.
     pub lessee_source: LesseeSource,
     /// `[api]disallow_clean_steps` and the like, as `interface.step`.
     pub disallowed_steps: Vec<(Flow, Vec<String>)>,
@@ -97,7 +102,6 @@ impl Default for ApiOptions {
 }
 
 impl From<&Config> for ApiOptions {
-    /// The options as the operator wrote them.
     fn from(config: &Config) -> Self {
         // Every option of the section is named, so that a new one without effect does not compile.
         let ApiSection {
@@ -105,7 +109,7 @@ impl From<&Config> for ApiOptions {
             enable_proxy_headers_parsing,
             max_limit,
             cert_file,
-            // The listener's, which whoever starts the process opens.
+            // Used only to open the listener.
             host_ip: _,
             port: _,
             key_file: _,
@@ -151,7 +155,7 @@ impl From<&Config> for ApiOptions {
                 .map(Box::from),
             require_tls: config.agent.require_tls,
             bios_bootloader: config.agent.enable_bios_bootloader_install,
-            // Whoever hears of nothing is not waited for.
+            // Nova needs no special handling if baton sends it no power events.
             compute_user: config
                 .notifier
                 .compute_user

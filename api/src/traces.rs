@@ -1,5 +1,5 @@
-//! Traces of the work on nodes, for a collector of OpenTelemetry: each deployment, cleaning or power change is a trace, and what was
-//! done and seen during it are its spans.
+//! Exports traces of the work on nodes to an OpenTelemetry collector. Each deployment, cleaning or
+//! power change is a trace, and the entries of its timeline are spans.
 //!
 //! OTLP in JSON is one request with one document, which needs no library.
 
@@ -14,7 +14,8 @@ use tokio::sync::mpsc::Receiver;
 /// Traces in one request.
 const BATCH: usize = 100;
 
-/// Sends what has ended to the collector, for as long as there are nodes. What it does not take is lost: nobody waits for a trace.
+/// Sends finished work to the collector until the channel closes. Traces that the collector does
+/// not accept are dropped, so that tracing never delays work.
 pub async fn export(config: Config, mut ended: Receiver<EndedWork>) {
     let Some(base) = config.log.otlp_endpoint.clone() else {
         return;
@@ -52,9 +53,10 @@ fn document(host: &str, ended: &[EndedWork]) -> Value {
     }]})
 }
 
-/// The work itself, and below it each thing of the timeline until the next one.
+/// Returns a root span for the work, and a child span for each timeline entry that lasts until the
+/// next entry.
 fn spans(work: &EndedWork) -> Vec<Value> {
-    // No node begins two works at the same time.
+    // Node and start time are unique: a node never starts two operations at once.
     let trace = format!("{:032x}", work.node.0.as_u128() ^ u128::from(work.since.0));
     let span = |id: usize, name: &str, since: WallMs, until: WallMs| {
         json!({
@@ -70,7 +72,8 @@ fn spans(work: &EndedWork) -> Vec<Value> {
     let uuid = work.node.to_string();
     let name = work.name.as_deref().unwrap_or(&uuid);
     whole["attributes"] = json!([attribute("node.uuid", &uuid), attribute("node.name", name)]);
-    // What differs from time to time is no part of a name, and the console is for the eyes of operators only.
+    // Span names omit the variable details. Console output is left out, because only operators may
+    // see it.
     let seen = work.seen.iter().map(|(at, what)| {
         let (name, detail) = what.split_once(": ").unwrap_or((what, ""));
         (*at, name, detail)
@@ -95,7 +98,7 @@ fn attribute(key: &str, value: &str) -> Value {
     json!({"key": key, "value": {"stringValue": value}})
 }
 
-/// Numbers of 64 bits are texts in the JSON of protobuf.
+/// Protobuf's JSON encoding writes 64-bit numbers as strings.
 fn nanos(at: WallMs) -> String {
     (u128::from(at.0) * 1_000_000).to_string()
 }

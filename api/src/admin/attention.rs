@@ -1,7 +1,8 @@
-//! `GET /admin/v1/attention`: what somebody should look at, one entry for each common cause, with what helps.
+//! `GET /admin/v1/attention`: problems that need an operator, one entry per common cause, each with
+//! advice.
 //!
-//! Forty machines behind a dead switch are one problem, not forty: nodes whose errors are the same but for names and numbers, and
-//! which share a rack, are told together.
+//! Forty machines behind a dead switch are one problem: nodes are reported together if they share a
+//! rack and their errors differ only in names and numbers.
 
 use super::Admin;
 use super::fleet::{each_node, name};
@@ -20,37 +21,38 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Names that are told of one problem.
+/// Maximum number of names listed per problem.
 const NAMES_MAX: usize = 100;
-/// Different problems that are told. More of them are one problem of another kind.
+/// Maximum number of problems in a response.
 const PROBLEMS_MAX: usize = 100;
-/// From so many nodes on, a rack is taken for the common cause.
+/// A rack counts as the common cause if at least this many of its nodes are affected.
 const RACK_MIN: u64 = 3;
-/// Racks that the selector of an entry excludes. With more, nobody would type it.
+/// Maximum number of racks that an entry's selector excludes. A longer selector is impractical to
+/// type.
 const EXCLUDED_MAX: usize = 10;
 /// Characters of an error that are compared.
 const GIST_CHARS_MAX: usize = 300;
 
-/// Something that somebody should look at.
+/// An entry of the response.
 #[derive(Default, Serialize)]
 struct Problem {
-    /// What it is, without the number.
+    /// Description of the problem, without the count.
     what: String,
-    /// How many it concerns.
+    /// Number of affected items, such as nodes or conductors.
     count: u64,
-    /// Since when, as far as that is known.
+    /// When the problem began, if known.
     since: Option<String>,
-    /// The first of them.
+    /// Names of the first affected items.
     names: Vec<Box<str>>,
-    /// The words that select them, for nodes.
+    /// A selector that matches the affected nodes.
     select: Option<String>,
-    /// What to do.
+    /// Advice for the operator.
     help: &'static str,
-    /// What can be decided about these nodes.
+    /// The decisions that an operator can make for these nodes.
     decisions: &'static [&'static str],
 }
 
-/// Nodes with the same trouble.
+/// Nodes with the same problem.
 #[derive(Default)]
 struct Group {
     since: Option<WallMs>,
@@ -88,7 +90,8 @@ impl Group {
     }
 }
 
-/// An error without what differs from node to node: names, addresses, numbers. All power failures are alike.
+/// Returns the last error without the words that contain digits, which differ between nodes. Empty
+/// for power failures and holds, so that these are grouped regardless of the error.
 fn gist(trouble: Trouble, node: &NodeRecord) -> String {
     let error = node.last_error.as_deref().unwrap_or_default();
     if trouble == Trouble::Fault(Fault::Power.as_str()) || matches!(trouble, Trouble::Held(..)) {
@@ -113,7 +116,8 @@ const fn colon(gist: &str) -> &'static str {
     if gist.is_empty() { "" } else { ": " }
 }
 
-/// One entry for each cause: a rack with several nodes is one, and what is left of an error is another.
+/// Returns one entry per rack with several affected nodes, and one for the remaining nodes with the
+/// same error.
 fn by_cause(found: BTreeMap<(Trouble, String, Option<String>), Group>) -> Vec<Problem> {
     let entry = |group: Group, trouble: Trouble, place: &str, gist: &str, filter: &str| {
         let what = format!("{}{place}{}{gist}", trouble.what(), colon(gist));
@@ -147,7 +151,7 @@ fn by_cause(found: BTreeMap<(Trouble, String, Option<String>), Group>) -> Vec<Pr
     problems
 }
 
-/// An operator's hold on all corrections, so that nobody forgets it.
+/// Reports an operator's hold on all corrections, as a reminder.
 fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
     let state = admin.ports.state.read();
     let hold = state.corrections().hold_at(now)?;
@@ -162,7 +166,8 @@ fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
     })
 }
 
-/// The conductors that do not work, and the nodes that nobody manages.
+/// Reports problems of the cluster: a foreign conductor, no leader, conductors that are down or
+/// drained.
 fn of_conductors(admin: &Admin) -> Vec<Problem> {
     let mut problems = Vec::new();
     let report = admin.ports.cluster.report();
@@ -214,7 +219,7 @@ fn of_conductors(admin: &Admin) -> Vec<Problem> {
     problems
 }
 
-/// Nodes whose power state nobody has read for long.
+/// Reports nodes whose power state has not been read for too long.
 async fn stale(admin: &Admin) -> Option<Problem> {
     let reports = admin.power.get(admin).await;
     let told = reports.iter().filter_map(|(_, told)| told.as_ref().ok());
@@ -236,10 +241,11 @@ async fn stale(admin: &Admin) -> Option<Problem> {
     })
 }
 
-/// From so many BMCs that are silent together, the network is the likely cause. Some always are, so they have to be a tenth of all.
+/// The network is the likely cause if at least this many BMCs do not respond. A few are always
+/// unresponsive, so they must also be a tenth of all BMCs.
 const SILENT_MIN: u64 = 5;
 
-/// BMCs that fell silent, long before their nodes have a fault.
+/// Reports unresponsive BMCs, long before their nodes get a fault.
 async fn silent(admin: &Admin) -> Option<Problem> {
     let reports = admin.power.get(admin).await;
     let pools = reports
@@ -256,7 +262,7 @@ async fn silent(admin: &Admin) -> Option<Problem> {
     })
 }
 
-/// See the module.
+/// Handles `GET /admin/v1/attention`.
 pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
     let now = admin.ports.env.clock.wall();
     let mut problems = of_conductors(&admin);
@@ -283,7 +289,7 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
         }
         for trouble in Trouble::of(node) {
             let key = match trouble {
-                // Neither the last error nor the rack has broken the hardware.
+                // Hardware problems are not grouped by last error or rack, which do not cause them.
                 Trouble::Health(_) | Trouble::Log => (trouble, String::new(), None),
                 _ => (trouble, gist(trouble, node), known_rack(node)),
             };
@@ -323,7 +329,7 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
         });
     }
     let mut nodes = by_cause(found);
-    // What waits for a decision comes first.
+    // Problems that need a decision come first.
     nodes.sort_by_key(|problem| (problem.decisions.is_empty(), Reverse(problem.count)));
     problems.extend(nodes);
     problems.truncate(PROBLEMS_MAX);

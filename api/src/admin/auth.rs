@@ -1,10 +1,10 @@
-//! Who may use the admin endpoint: whoever shows the token, as a bearer or as the password of HTTP Basic, which browsers
-//! and Prometheus know how to ask for and to send.
+//! Authentication for the admin endpoint. Callers send the token as a bearer token or as the
+//! password of HTTP Basic, which browsers and Prometheus support.
 //!
 //! Without a configured token the endpoint listens on loopback only, and is open to every local
-//! process. With Keystone, only the API's operators may change anything ([`Gate::action`]). A backup
-//! holds the passwords of all BMCs, so it needs a token always. Web pages are kept out by the `Host`
-//! that browsers send.
+//! process. With Keystone, only the API's operators may change anything ([`Gate::action`]). A
+//! backup holds the passwords of all BMCs, so it always needs a token. Requests from web pages are
+//! rejected by their `Host` header.
 
 use super::bulk;
 use super::error::AdminError;
@@ -19,20 +19,21 @@ use baton_model::secret::Secret;
 use std::net::IpAddr;
 use subtle::ConstantTimeEq as _;
 
-/// What callers of the admin endpoint have to show.
+/// The token that authenticates callers of the admin endpoint.
 #[derive(Clone, Debug)]
 pub enum AdminToken {
-    /// `[admin] token`, with every request.
+    /// `[admin] token`, required with every request.
     Configured(Secret<String>),
-    /// A token that this conductor drew because none is configured, for `baton` on its host.
+    /// A random token, generated because none is configured. The `baton` command on the same host
+    /// uses it.
     Drawn(Secret<String>),
 }
 
-/// What is said of requests that need a token even if none is configured.
+/// Error message for requests that need a token even if none is configured.
 pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the host of this conductor, with its configuration \
                                       and as the same user, or set `[admin] token`.";
 
-/// Compares what callers show with the token.
+/// Checks the credentials of requests against the admin token.
 pub(super) struct Gate(AdminToken);
 
 impl Gate {
@@ -40,7 +41,7 @@ impl Gate {
         Self(token)
     }
 
-    /// Lets a request in, or answers it.
+    /// Admits a request, or returns the error response.
     #[expect(
         clippy::result_large_err,
         reason = "the refusal is the response itself"
@@ -61,12 +62,14 @@ impl Gate {
         }
     }
 
-    /// Where a login is needed: the action that the caller of this request must be allowed for all
-    /// nodes. `None` if [`Gate::check`] or the API decides, or the request only reads baton's view.
+    /// Returns the policy action that the caller must be allowed for all nodes, if the API requires
+    /// a login. `None` if [`Gate::check`] or the API decides, or if the request only reads baton's
+    /// own data.
     pub(super) fn action(&self, request: &Parts) -> Option<Action> {
         let path = request.uri.path();
         let is_read = request.method.is_safe();
-        // Scripts for monitoring read without a login. What the BMC shows is not masked.
+        // Monitoring scripts may read without a login, except for Redfish data, which is not
+        // masked.
         let is_public = is_read
             && !request.headers.contains_key("x-auth-token")
             && !path.ends_with("/redfish")
@@ -82,7 +85,7 @@ impl Gate {
         }
     }
 
-    /// As [`Gate::check`], for what holds secrets.
+    /// Like [`Gate::check`], for responses that contain secrets: the token is always required.
     #[expect(
         clippy::result_large_err,
         reason = "the refusal is the response itself"
@@ -113,8 +116,9 @@ fn unauthorized(text: &'static str) -> Response {
     response
 }
 
-/// Whether the caller named this machine by an address or as `localhost`. A web page whose own name leads to 127.0.0.1 (DNS
-/// rebinding) counts as of the same origin for its browser, but the browser sends that name. Programs may send none.
+/// Whether the caller named this machine by an IP address or as `localhost`. A web page whose host
+/// name resolves to 127.0.0.1 (DNS rebinding) passes the browser's same-origin check, but the
+/// browser sends that host name. Other programs may send no host at all.
 fn is_local(request: &Parts) -> bool {
     let host = request.headers.get(header::HOST);
     let host = host.map(|value| Authority::try_from(value.as_bytes()).ok());

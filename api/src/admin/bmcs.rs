@@ -1,5 +1,5 @@
-//! The BMCs as the conductors' sync pools see them: the slowest, those that refuse the login, and what the pools do. And BMCs of
-//! machines that have no node yet.
+//! Reports on BMCs from the conductors' sync pools: the slowest, those that refuse the login, and
+//! pool statistics. Also tests the login at BMCs that have no node yet.
 
 use super::Admin;
 use super::error::AdminError;
@@ -20,13 +20,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Rows of each table.
+/// Maximum number of rows per table.
 const ROWS_MAX: usize = 100;
 
-/// BMCs without a node that are asked at once. No pool counts them, so they stay few beside what a pool allows.
+/// Maximum number of concurrent login tests. No sync pool counts them, so the limit is small
+/// compared with a pool's.
 pub(super) const TRIES_MAX: usize = 16;
 
-/// How long such a BMC may take: some need ten seconds for a login.
+/// Timeout of a login test. Some BMCs need ten seconds for a login.
 const TRY_LIMIT: Duration = Duration::from_secs(30);
 
 /// `GET /admin/v1/bmcs`.
@@ -87,7 +88,7 @@ pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
     Reply::of(&json!({"pools": pools, "slowest": slowest, "refusing_login": refusing}))
 }
 
-/// How a BMC would be reached.
+/// The body of a login test: the driver and the BMC's address and credentials.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Wanted {
@@ -95,7 +96,8 @@ struct Wanted {
     driver_info: Map<String, Value>,
 }
 
-/// `POST /admin/v1/bmcs/try`: logs in to a BMC of which baton has no node, and reads the power state.
+/// `POST /admin/v1/bmcs/try`: logs in to a BMC of which baton has no node, and reads the power
+/// state.
 pub(super) async fn try_login(
     State(admin): State<Arc<Admin>>,
     body: Bytes,

@@ -1,4 +1,4 @@
-//! The cluster, its members, and what the fleet looks like in numbers.
+//! Admin reports on the cluster, its members and the node counts.
 
 use super::Admin;
 use super::fleet::each_node;
@@ -16,7 +16,7 @@ pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
     Reply::of(&admin.ports.cluster.report())
 }
 
-/// The word of a conductor's status.
+/// Returns the name of a conductor status in the API.
 pub(super) const fn status(status: ConductorStatus) -> &'static str {
     match status {
         ConductorStatus::Up => "up",
@@ -82,7 +82,7 @@ pub(super) async fn members(State(admin): State<Arc<Admin>>) -> Reply {
     }))
 }
 
-/// The fleet, counted.
+/// Node counts of the whole cluster.
 #[derive(Default)]
 pub(super) struct Counts {
     nodes: u64,

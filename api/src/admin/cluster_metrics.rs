@@ -1,4 +1,5 @@
-//! The cluster and its nodes in numbers, counted when Prometheus asks. All conductors tell the same, as far as they are up to date.
+//! Metrics of the cluster and its nodes, computed at each scrape. All conductors that are up to
+//! date report the same values.
 
 use super::ApiPorts;
 use super::cluster::{Counts, status};
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Makes the cluster visible in a registry.
+/// Registers the cluster metrics.
 pub(super) fn register(registry: &mut Registry, ports: &ApiPorts) {
     registry.register_collector(Box::new(Fleet {
         cluster: Arc::clone(&ports.cluster),

@@ -1,4 +1,4 @@
-//! What the compute service was told, what waits, and what it will never take.
+//! Admin reports on power events for Nova: delivered, pending and dead letters.
 
 use super::Admin;
 use super::error::AdminError;
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Longest list of events; the oldest come first, and more than this says nothing more.
+/// Maximum number of events in a list, the oldest first.
 const EVENTS_MAX: usize = 1000;
 
 fn event(event: &OutboxEvent, now: WallMs) -> Value {
@@ -38,7 +38,7 @@ fn event(event: &OutboxEvent, now: WallMs) -> Value {
     })
 }
 
-/// "Last told compute" of an instance.
+/// Describes the latest power event of an instance.
 pub(super) fn told(state: &ClusterState, instance: Uuid) -> Value {
     match state.event_of(instance) {
         Some(known) => event(known, known.at),
@@ -46,7 +46,8 @@ pub(super) fn told(state: &ClusterState, instance: Uuid) -> Value {
     }
 }
 
-/// `GET /admin/v1/compute`: the outbox of the whole cluster, and how this conductor does with its part.
+/// `GET /admin/v1/compute`: the outbox of the whole cluster, and the statistics of this conductor's
+/// notifier.
 pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
     let now = admin.ports.env.clock.wall();
     let here = admin.ports.notifier.stats();
@@ -99,11 +100,11 @@ pub(super) async fn dead(State(admin): State<Arc<Admin>>) -> Reply {
     list(state.events().filter(|event| event.is_dead()), now)
 }
 
-/// The body of a decision.
+/// The body of a request to resend or drop dead letters.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Wish {
-    /// These, or the string `all`.
+    /// A list of instance UUIDs, or the string `all`.
     instances: Instances,
 }
 

@@ -1,4 +1,4 @@
-//! The notifier's metrics, read from its statistics when they are asked for.
+//! The notifier's metrics, read from its statistics at each scrape.
 
 use baton_model::port::compute::Notifier;
 use prometheus_client::collector::Collector;
@@ -10,7 +10,7 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
 
-/// Makes the notifier's numbers visible in a registry.
+/// Registers the notifier's metrics.
 pub fn register_notifier_metrics(registry: &mut Registry, notifier: Arc<dyn Notifier>) {
     registry.register_collector(Box::new(Numbers(notifier)));
 }

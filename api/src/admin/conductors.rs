@@ -14,8 +14,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// `GET /admin/v1/leases`: the life of every conductor, and what hangs on it. How long a lease holds is known to its holder
-/// (and to the leader) only, so `remaining_ms` is given for the conductor that was asked.
+/// `GET /admin/v1/leases`: the session of every conductor and the number of its locks. Only its
+/// holder and the leader know how long a lease remains valid, so `remaining_ms` is given only for
+/// the responding conductor.
 pub(super) async fn leases(State(admin): State<Arc<Admin>>) -> Reply {
     let me = admin.ports.cluster.report().me;
     let remaining = admin.ports.lease.remaining();
@@ -47,7 +48,7 @@ pub(super) async fn leases(State(admin): State<Arc<Admin>>) -> Reply {
     Reply::of(&json!({"me": me, "leases": leases}))
 }
 
-/// The conductor of this host name, its present life and status.
+/// Returns the id, current session and status of the conductor with this host name.
 pub(super) fn find(
     admin: &Admin,
     host: &str,
@@ -72,7 +73,8 @@ pub(super) fn find(
     Ok((id, session, conductor.status))
 }
 
-/// `GET /admin/v1/drains`: the host names that an operator has drained, also of conductors that are down or gone.
+/// `GET /admin/v1/drains`: the host names that an operator has drained, also of conductors that are
+/// down or gone.
 pub(super) async fn drains(State(admin): State<Arc<Admin>>) -> Reply {
     let state = admin.ports.state.read();
     let drains: Vec<Value> = state
@@ -91,8 +93,9 @@ pub(super) async fn drains(State(admin): State<Arc<Admin>>) -> Reply {
     Reply::of(&json!({"drains": drains}))
 }
 
-/// `POST /admin/v1/conductors/{host}/drain`: hands all its nodes over, live, and gives it none until it is undrained, in
-/// whatever life. Running work ends where it is.
+/// `POST /admin/v1/conductors/{host}/drain`: moves all nodes away from the running conductor, and
+/// assigns it none until it is undrained, even after a restart. Running work finishes on that
+/// conductor.
 pub(super) async fn drain(
     State(admin): State<Arc<Admin>>,
     Path(host): Path<String>,
@@ -101,12 +104,12 @@ pub(super) async fn drain(
     order(&admin, host, true).await
 }
 
-/// `POST /admin/v1/conductors/{host}/undrain`: it takes its share again.
+/// `POST /admin/v1/conductors/{host}/undrain`: the conductor manages its share of the nodes again.
 pub(super) async fn undrain(
     State(admin): State<Arc<Admin>>,
     Path(host): Path<String>,
 ) -> Result<Reply, AdminError> {
-    // A host that is gone for good has no record any more, only the order.
+    // A removed host has no conductor record, only its drain order.
     if !admin.ports.state.read().is_drained(&host) {
         find(&admin, &host)?;
     }

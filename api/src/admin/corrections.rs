@@ -33,7 +33,7 @@ pub(super) fn held(held: &Held) -> Value {
     })
 }
 
-/// The operator's hold on all corrections, or null.
+/// Returns the operator's hold on all corrections, or null.
 fn hold_in_force(admin: &Admin) -> Value {
     let state = admin.ports.state.read();
     let hold = state.corrections().hold_at(admin.ports.env.clock.wall());
@@ -76,7 +76,7 @@ pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
 #[serde(deny_unknown_fields)]
 struct HoldRequest {
     reason: String,
-    /// Without it, the hold lasts until an operator ends it.
+    /// If absent, the hold lasts until an operator ends it.
     duration_s: Option<u32>,
 }
 
@@ -102,7 +102,7 @@ pub(super) async fn hold(
 }
 
 async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), AdminError> {
-    // `apply` refuses none of them: it passes over nodes for which one has no meaning.
+    // `apply` refuses none of these commands: it skips nodes to which a command does not apply.
     let proposer = &admin.ports.proposer;
     proposer.propose(Command::Corrections(command)).await?;
     Ok(())
@@ -111,7 +111,7 @@ async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), Admin
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DecisionRequest {
-    /// Without it, all nodes that wait for a decision.
+    /// If absent, all nodes that wait for a decision are selected.
     select: Option<String>,
     #[serde(default)]
     dry_run: bool,
@@ -124,7 +124,7 @@ enum Decision {
 }
 
 impl Decision {
-    /// Why a held node is left as it is.
+    /// Returns the reason why the decision skips this held node, if it does.
     fn obstacle(self, node: &NodeRecord, held: &Held, is_selected: bool) -> Option<String> {
         let is_restored = held.reason == HoldReason::Restore;
         Some(match (self, &held.fault) {
@@ -148,9 +148,9 @@ impl Decision {
         let (mut taken, mut skipped) = (Vec::new(), Vec::new());
         for node in &nodes {
             let held = match self {
-                // The state of a machine that cannot be read is accepted only on purpose.
+                // An unreadable machine's state is accepted only with an explicit selector.
                 Self::Accept if !is_selected => node.awaiting_decision(),
-                // Its correction is under way already.
+                // The node's correction is already running.
                 Self::Resume if node.target_power_state.is_some() => None,
                 _ => node.held.as_deref(),
             };

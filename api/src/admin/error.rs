@@ -23,13 +23,13 @@ impl AdminError {
         }
     }
 
-    /// Reads a JSON body, of which `example` shows the form.
+    /// Parses a JSON body. The error message shows `example` as the expected form.
     pub(super) fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Self> {
         serde_json::from_slice(body)
             .map_err(|error| Self::new(StatusCode::BAD_REQUEST, format!("Send {example}: {error}")))
     }
 
-    /// The parameter `select` is wrong.
+    /// Returns the error for an invalid `select` parameter.
     pub(super) fn of_select(why: impl std::fmt::Display) -> Self {
         Self::new(StatusCode::BAD_REQUEST, format!("select: {why}"))
     }

@@ -1,4 +1,5 @@
-//! `GET /admin/v1/fleet`: all nodes, or some, in a form that a hundred thousand of them fit in.
+//! `GET /admin/v1/fleet`: all or selected nodes, in a columnar format that is compact enough for
+//! 100,000 nodes.
 
 use super::Admin;
 use super::error::AdminError;
@@ -14,17 +15,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Nodes looked at while the state is locked once; see the public list.
+/// Number of nodes visited per acquisition of the state lock, as in the public node list.
 const SCAN_CHUNK: usize = 2048;
 
-/// Parameters.
+/// Query parameters.
 #[derive(Deserialize)]
 pub(super) struct SelectQuery {
     #[serde(default)]
     pub(super) select: String,
 }
 
-/// Words that many nodes share, each told once.
+/// Interns strings that many nodes share, so that each is sent only once.
 #[derive(Default)]
 struct Words(BTreeMap<Box<str>, u32>);
 
@@ -45,10 +46,11 @@ impl Words {
     }
 }
 
-/// The nodes by columns. Numbers are places in the lists of words.
+/// The nodes in columns. `state`, `conductor`, `group` and `rack` hold indexes into the string
+/// lists.
 #[derive(Default, Serialize)]
 struct Fleet {
-    /// Nodes in all.
+    /// Number of all nodes, selected or not.
     total: usize,
     states: Vec<Box<str>>,
     conductors: Vec<Box<str>>,
@@ -64,15 +66,15 @@ struct Fleet {
     power: Vec<u8>,
     /// 0: nothing, 1: locked, 2: in maintenance, 3: needs attention.
     care: Vec<u8>,
-    /// Places of the nodes in maintenance, and of the protected ones.
+    /// Indexes of the nodes in maintenance; `protected` has those of the protected nodes.
     in_maintenance: Vec<usize>,
     protected: Vec<usize>,
-    /// About a former word in the selection.
+    /// Warning about a deprecated key in the selector.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
-    /// The former name of `conductors`.
+    /// Deprecated name of `conductors`.
     owners: Vec<Box<str>>,
-    /// The former name of `conductor`.
+    /// Deprecated name of `conductor`.
     owner: Vec<u32>,
 }
 
@@ -82,7 +84,7 @@ pub(super) fn name(node: &NodeRecord) -> Box<str> {
     name.unwrap_or_else(|| node.id.to_string().into())
 }
 
-/// How much a node needs somebody.
+/// Returns the node's attention level: 0 none, 1 locked, 2 in maintenance, 3 needs attention.
 pub(super) fn care(node: &NodeRecord) -> u8 {
     if Trouble::of(node).next().is_some() {
         3
@@ -93,7 +95,8 @@ pub(super) fn care(node: &NodeRecord) -> u8 {
     }
 }
 
-/// Goes through all nodes, by uuid and a chunk at a time, so that the state is never held for long.
+/// Visits all nodes in UUID order, one chunk at a time, so that the state lock is never held for
+/// long.
 pub(super) fn each_node(state: &StateView, mut visit: impl FnMut(&ClusterState, &Arc<NodeRecord>)) {
     let mut after = None;
     loop {
@@ -137,13 +140,13 @@ fn each_selected(
     Ok((total, selector.warning()))
 }
 
-/// The nodes that a change is for, by name, and a warning about the selector.
+/// Returns the nodes that a change applies to, sorted by name, and a warning about the selector.
 pub(super) fn selected(
     admin: &Admin,
     select: &str,
 ) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
     if select.trim().is_empty() {
-        // As an empty variable of a script leaves it.
+        // An unset variable in a script must not select all nodes.
         let text = "the selector is empty; `*` selects all nodes";
         return Err(AdminError::of_select(text));
     }

@@ -1,4 +1,4 @@
-//! What runs out on the computer of a conductor: its certificates and its disk.
+//! Metrics for the conductor's host: certificate expiry and free disk space.
 
 use baton_config::Config;
 use baton_config::tls::certificates;
@@ -15,7 +15,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Makes them visible in a registry.
+/// Registers the host metrics.
 pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
     let cluster = config
         .cluster
@@ -37,14 +37,15 @@ pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
 
 #[derive(Debug)]
 struct Host {
-    /// When the certificates between conductors expire. They are read at the start only.
+    /// Earliest expiry of the cluster certificates, which are read only at startup.
     cluster: Option<u64>,
-    /// The certificates that are read again when they are renewed.
+    /// Certificate files of the listeners, which are reloaded when renewed.
     listeners: Vec<PathBuf>,
     data: PathBuf,
 }
 
-/// When the first certificate of a file expires. rustls tells that only to whoever asks about a later time.
+/// Returns the expiry time of the first certificate in a file. rustls exposes it only in the error
+/// of a verification at a later time.
 fn expiry(file: &Path) -> Option<u64> {
     let chain = certificates(file).ok()?;
     let own = ParsedCertificate::try_from(chain.first()?).ok()?;

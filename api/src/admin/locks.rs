@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// Longest list of locks. A conductor works on some hundred nodes at once; more than this says nothing more.
+/// Maximum number of locks in a list. A conductor works on a few hundred nodes at once.
 const LOCKS_MAX: usize = 1000;
 
 /// The clean, deploy or service step that is running.
@@ -41,7 +41,7 @@ impl RunningStep {
         })
     }
 
-    /// What an operator must know who breaks the lock, in a cluster of this feature level.
+    /// Returns the warning for an operator who breaks the lock, in a cluster of this feature level.
     fn break_warning(&self, level: u32) -> Option<String> {
         let maintenance = if level >= unfinished::LEVEL {
             "Breaking the lock sets the node to maintenance, and baton does not change the \
@@ -128,15 +128,15 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
     Reply::of(&json!({"total": total, "locks": locks}))
 }
 
-/// How often a break is proposed. Work commits at most a few entries in a row before it waits for its
-/// machine.
+/// Maximum number of attempts to break a lock. Work commits at most a few entries in a row before
+/// it waits for its machine.
 const ATTEMPTS_MAX: u32 = 16;
 
-/// The body of a break.
+/// The body of a request to break a lock.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct BreakRequest {
-    /// The lock that was seen; a newer one is left alone. Without it, the lock that is held now.
+    /// The lock to break; a newer lock is left alone. Defaults to the current lock.
     intent: Option<IntentId>,
     /// Kept in the node's `last_error`.
     reason: String,
@@ -187,7 +187,7 @@ pub(super) async fn break_current(
     reason: &str,
     is_meant: impl Fn(&NodeRecord) -> bool,
 ) -> Result<Option<(Epoch, Option<String>)>, AdminError> {
-    // The outcome is decided for one revision of the record, and running work changes that.
+    // The command is valid for one revision of the record, and running work changes the revision.
     for _ in 0..ATTEMPTS_MAX {
         let decided = {
             let state = admin.ports.state.read();

@@ -1,4 +1,4 @@
-//! What operators do to the members of the cluster, from any of them.
+//! Admin operations on cluster membership. Any conductor accepts them.
 
 use super::Admin;
 use super::error::AdminError;
@@ -18,7 +18,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
-/// Names a member: by id or by host name.
+/// A request to remove a member, given by id or host name.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Named {
@@ -27,7 +27,7 @@ struct Named {
     force: bool,
 }
 
-/// The same, or nobody in particular.
+/// A request to transfer leadership. The new leader is optional.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Anybody {
@@ -43,7 +43,7 @@ fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AdminError> {
     })
 }
 
-/// The member of this name or number. A host name that is a number is still a host name.
+/// Finds a member by host name or id. A numeric host name takes precedence over an id.
 fn find(admin: &Admin, named: &str) -> Result<ConductorId, AdminError> {
     let report = admin.ports.cluster.report();
     let by_host = report.members.iter().find(|member| &*member.host == named);
@@ -86,7 +86,8 @@ pub(super) async fn transfer(
     Ok(Reply::of(&json!({"leader": leader})))
 }
 
-/// `POST /admin/v1/cluster/leave`: this conductor goes. It is answered before it has gone.
+/// `POST /admin/v1/cluster/leave`: this conductor leaves the cluster. The response is sent before
+/// it has left.
 pub(super) async fn leave(State(admin): State<Arc<Admin>>) -> Result<Reply, AdminError> {
     admin.ports.departure.leave()?;
     Ok(Reply::of(
@@ -94,7 +95,7 @@ pub(super) async fn leave(State(admin): State<Arc<Admin>>) -> Result<Reply, Admi
     ))
 }
 
-/// How old a backup may be.
+/// Query parameters: whether a possibly stale backup is acceptable.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct BackupQuery {
@@ -119,7 +120,8 @@ pub(super) async fn backup(
     Ok(response)
 }
 
-/// Makes each part when the client has taken the one before. The lock only makes it `Sync`; nobody else has it.
+/// A response body that produces each part after the client has taken the previous one. The mutex
+/// is never contended; it only makes the type `Sync`.
 struct Parts(Mutex<BackupParts>);
 
 impl hyper::body::Body for Parts {

@@ -1,7 +1,8 @@
-//! The admin endpoint: what an operator sees and does beyond Ironic's API. It has its own listener, off the public one.
-//! Who may use it is decided in `auth`.
+//! The admin endpoint: operator functions beyond Ironic's API, on a listener separate from the
+//! public one. `auth` controls access.
 //!
-//! Everything here reads what this conductor knows now, without a read barrier: it has to answer when the cluster cannot.
+//! Handlers read this conductor's local state without a read barrier, because they must respond
+//! even when the cluster is unavailable.
 
 mod attention;
 mod auth;
@@ -79,33 +80,33 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// What the listeners need from the rest of the process.
 pub struct ApiPorts {
-    /// Time and chance.
+    /// Clock and randomness.
     pub env: Env,
     /// The replicated state.
     pub state: StateView,
-    /// Rings when it changes; has to be registered with the cluster member.
+    /// Signals state changes; must be registered with the cluster member.
     pub changes: Arc<Changes>,
     /// Changes the state.
     pub proposer: Arc<dyn Proposer>,
-    /// Knows the cluster.
+    /// Reports the cluster status.
     pub cluster: Arc<dyn ClusterStatus>,
-    /// Changes its members.
+    /// Changes the cluster membership.
     pub members: Arc<dyn Members>,
     /// Lets this conductor leave.
     pub departure: Arc<dyn Departure>,
     /// Hands work to the owners of nodes.
     pub nodes: Arc<dyn NodeGateway>,
-    /// What is left of this conductor's lease.
+    /// The remaining time of this conductor's lease.
     pub lease: Arc<dyn OwnLease>,
-    /// Knows what the compute service has not heard of.
+    /// Reports the power events not yet delivered to Nova.
     pub notifier: Arc<dyn Notifier>,
-    /// Tells how fresh the power states are.
+    /// Reports how fresh the power states are.
     pub power: Arc<dyn PowerReports>,
-    /// Asks BMCs of which baton has no node.
+    /// Calls BMCs that have no node.
     pub machines: Arc<dyn Machines>,
-    /// Judges config drives.
+    /// Validates config drives.
     pub drives: Arc<dyn Drives>,
-    /// Who may do what, if callers are told apart.
+    /// The access policy, used if callers are authenticated.
     pub policy: Policy,
 }
 
@@ -122,7 +123,7 @@ struct Admin {
 }
 
 impl Admin {
-    /// The node of this UUID or name, or the only one that a selection by this word means.
+    /// Finds a node by UUID or name, or else the single node that `ident` matches as a selector.
     fn node(&self, ident: &str) -> Result<Arc<NodeRecord>, AdminError> {
         let named = {
             let state = self.ports.state.read();
@@ -138,7 +139,8 @@ impl Admin {
         })
     }
 
-    /// The only node that this word selects. Patterns mean several, even if there is only one now.
+    /// Returns the only node that `word` selects. Patterns are rejected, even if they currently
+    /// match only one node.
     fn meant(&self, word: &str) -> Option<Arc<NodeRecord>> {
         let is_one =
             !word.contains(['*', '=', '<', '>', ',']) && !word.contains(char::is_whitespace);
@@ -155,7 +157,7 @@ impl Admin {
         only.filter(|_| found.is_empty())
     }
 
-    /// Refuses what conductors of the former version would not understand.
+    /// Refuses an operation that conductors below feature level 3 would not understand.
     fn needs_level_3(&self, what: &str) -> Result<(), AdminError> {
         if self.ports.state.read().level() >= baton_model::corrections::LEVEL {
             return Ok(());
@@ -178,7 +180,8 @@ pub struct AdminApi {
 }
 
 impl AdminApi {
-    /// Builds the endpoint. Callers have to show `token`; `registry` has all metrics of the process.
+    /// Builds the endpoint. Callers authenticate with `token`; `registry` has all metrics of the
+    /// process.
     #[must_use]
     pub fn new(ports: ApiPorts, token: AdminToken, registry: Arc<Mutex<Registry>>) -> Self {
         let gate = Arc::new(auth::Gate::new(token));
@@ -211,8 +214,9 @@ impl AdminApi {
         Self { router, gate }
     }
 
-    /// Lets an operator use the Bare Metal API: as an administrator if he shows the token, or if everybody may do so anyway. Others
-    /// are asked who they are, as the API asks all its users.
+    /// Admits a request to the Bare Metal API. The caller is an administrator if the request has
+    /// the admin token, or if the API is open to everybody. Other callers go through the API's
+    /// normal authentication.
     #[expect(
         clippy::result_large_err,
         reason = "the refusal is the response itself"
@@ -230,12 +234,12 @@ impl AdminApi {
         Ok(Request::from_parts(parts, body))
     }
 
-    /// What the API's policy must allow a caller who does not show the token.
+    /// Returns the policy action that a caller without the admin token must be allowed.
     pub(crate) fn action(&self, request: &Parts) -> Option<Action> {
         self.gate.action(request)
     }
 
-    /// Answers one request. Never fails: what goes wrong is in the reply.
+    /// Handles one request. Errors are returned as responses.
     pub async fn handle<B>(&self, request: Request<B>) -> Response
     where
         B: hyper::body::Body<Data = Bytes> + Send,

@@ -1,4 +1,5 @@
-//! One node, with everything that Ironic's API does not say: its conductor and why, tenure, lock, freshness.
+//! Details of one node that Ironic's API does not show: its conductor and the reason for it, epoch,
+//! lock, freshness.
 
 use super::Admin;
 use super::error::AdminError;
@@ -16,7 +17,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// What its conductor knows.
+/// Renders the in-memory state that the node's conductor reported.
 pub(super) fn live(known: &NodeLive) -> Value {
     json!({
         "confirmed_at": known.confirmed_at.and_then(time),
@@ -31,7 +32,7 @@ pub(super) fn live(known: &NodeLive) -> Value {
     })
 }
 
-/// The host name of the conductor that manages a node, and why it does.
+/// Returns the host name of the node's conductor, and how it was chosen (`pin` or `hash`).
 pub(super) fn manager(
     state: &ClusterState,
     node: &NodeRecord,
@@ -116,7 +117,7 @@ pub(super) async fn show(
     Ok(Reply::of(&document))
 }
 
-/// What is asked of a BMC.
+/// Query parameters: the Redfish path to read.
 #[derive(Deserialize)]
 #[serde(default)]
 pub(super) struct Place {
@@ -130,7 +131,8 @@ impl Default for Place {
     }
 }
 
-/// `GET /admin/v1/nodes/{node}/redfish?path=/redfish/v1/Systems`: what the BMC says there.
+/// `GET /admin/v1/nodes/{node}/redfish?path=/redfish/v1/Systems`: returns that resource from the
+/// BMC.
 pub(super) async fn resource(
     State(admin): State<Arc<Admin>>,
     Path(ident): Path<String>,

@@ -1,8 +1,8 @@
-//! What tools read of the admin endpoint: OpenAPI 3.1, made of `routes`.
+//! The OpenAPI 3.1 description of the admin endpoint, generated from `routes`.
 
 use serde_json::{Map, Value, json};
 
-/// The schema of an example with types for values; see `routes`.
+/// Converts an example with type names as values (see `routes`) to a JSON schema.
 fn schema(example: &Value) -> Value {
     match example {
         Value::Array(items) => {
@@ -64,7 +64,7 @@ fn content(example: &Value) -> Value {
     }
 }
 
-/// How one path is asked with one method.
+/// Builds the OpenAPI operation for one path and method.
 pub(super) fn operation(
     path: &str,
     query: &str,
@@ -99,7 +99,7 @@ pub(super) fn operation(
     operation
 }
 
-/// All of it.
+/// Builds the complete OpenAPI document.
 pub(super) fn document(paths: Map<String, Value>) -> Value {
     json!({
         "openapi": "3.1.0",

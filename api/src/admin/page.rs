@@ -1,11 +1,12 @@
-//! The page for operators. It has nothing from elsewhere, and no build step: these are the files that the browser gets.
+//! The operator dashboard. It has no external dependencies and no build step: these files are
+//! served as they are.
 
 use super::error::AdminError;
 use axum::extract::Path;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 
-/// A file, its type and its text.
+/// Builds a table of file name, content type and content.
 macro_rules! files {
     ($($name:literal: $kind:literal),+ $(,)?) => {
         [$(($name, $kind, include_str!(concat!("page/", $name)))),+]
@@ -30,7 +31,7 @@ static FILES: [(&str, &str, &str); 15] = files! {
     "terminal.js": "text/javascript; charset=utf-8",
 };
 
-/// Only our own files run, and they speak to this conductor only.
+/// Content security policy: only these files may run, and they may connect only to this conductor.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; \
                       form-action 'none'; frame-ancestors 'none'";
 
@@ -39,7 +40,7 @@ pub(super) async fn show(Path(name): Path<String>) -> Response {
     file(&name)
 }
 
-/// The file of this name.
+/// Returns the dashboard file with this name.
 pub(super) fn file(name: &str) -> Response {
     let Some((_, kind, text)) = FILES.iter().find(|(known, ..)| *known == name) else {
         return AdminError::new(StatusCode::NOT_FOUND, "Unknown path.").into_response();
@@ -50,7 +51,7 @@ pub(super) fn file(name: &str) -> Response {
             header::CONTENT_SECURITY_POLICY,
             HeaderValue::from_static(POLICY),
         ),
-        // After an upgrade the old page must not ask the new conductor.
+        // After an upgrade, a cached old dashboard must not call the new conductor.
         (header::CACHE_CONTROL, HeaderValue::from_static("no-cache")),
     ];
     (headers, *text).into_response()

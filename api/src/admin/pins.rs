@@ -1,5 +1,5 @@
-//! Pins: an operator's word on which conductor manages a node, by host name. A pin holds while that conductor is up and serves
-//! the group, under whatever id it comes back.
+//! Pins: an operator assigns a node to a conductor, by host name. A pin applies while that
+//! conductor is up and serves the node's group, even if it rejoins with another id.
 
 use super::Admin;
 use super::conductors;
@@ -17,10 +17,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// Longest list of pins. Pins are exceptions; whoever has more of them wants conductor groups.
+/// Maximum number of pins in a list. Pins are for exceptions; conductor groups suit larger numbers.
 const PINS_MAX: usize = 1000;
 
-/// The body of a pin.
+/// The body of a request to pin a node.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Wish {

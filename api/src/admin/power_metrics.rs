@@ -1,4 +1,4 @@
-//! The staleness SLO as metrics, read from what the conductor counts when they are asked for.
+//! Metrics for the staleness SLO, read from the conductor's counters at each scrape.
 
 use baton_model::port::power::PowerReports;
 use prometheus_client::collector::Collector;
@@ -10,12 +10,12 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
 
-/// Makes the freshness and the sensors of the nodes owned here visible in a registry.
+/// Registers the freshness and sensor metrics of this conductor's nodes.
 pub fn register_power_metrics(registry: &mut Registry, power: Arc<dyn PowerReports>) {
     registry.register_collector(Box::new(Freshness(power)));
 }
 
-/// Upper edges of the ages, in seconds.
+/// Upper bounds of the age buckets, in seconds.
 const EDGES_S: [u64; 8] = [15, 30, 60, 120, 240, 600, 1800, 86_400];
 
 struct Freshness(Arc<dyn PowerReports>);

@@ -1,4 +1,4 @@
-//! `/admin/v1/racks`: the racks in numbers, and their assignment to nodes.
+//! `/admin/v1/racks`: node counts per rack, and the assignment of nodes to racks.
 
 use super::Admin;
 use super::error::AdminError;
@@ -18,7 +18,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// As long as a label in DNS or Kubernetes.
+/// The maximum length of a label in DNS or Kubernetes.
 const NAME_BYTES_MAX: usize = 63;
 
 /// Edits that are proposed together, so that they share log entries and writes to disk.
@@ -53,7 +53,7 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
 #[serde(deny_unknown_fields)]
 struct Assignment {
     select: String,
-    /// Null returns to the address block of the BMC. It cannot be left out.
+    /// Null restores the default, the address block of the BMC. The field is required.
     #[serde(deserialize_with = "Option::deserialize")]
     rack: Option<String>,
 }

@@ -1,4 +1,5 @@
-//! What would move: ownership is a pure function, so it can be asked about conductors as they might be.
+//! Previews which nodes would move. Ownership is a pure function, so it can be computed for a
+//! hypothetical set of conductors.
 
 use super::Admin;
 use super::conductors;
@@ -15,13 +16,13 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What to suppose: hosts, separated by commas.
+/// Query parameters: comma-separated host names.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wish {
-    /// These drain or leave.
+    /// Conductors assumed to drain or leave.
     without: Option<String>,
-    /// These come back.
+    /// Conductors assumed to be up again.
     with: Option<String>,
 }
 

@@ -1,9 +1,10 @@
-//! The paths of the admin endpoint: how each is asked, what for, and what it answers.
+//! The routes of the admin endpoint, each with its purpose, request body and response.
 //!
-//! An answer is described by an example with types in place of its values: `"int"`, `"number"`, `"text"`, `"flag"`, `"any"`. A type with a `?` can be
-//! null, and so can an object with the name `?`; a name with a `?` can be missing. `{"*": …}` has names that nobody knows
-//! beforehand. A name in parentheses is a former one, which is still there for programs that know no other. `openapi.json` is made
-//! of this, and a test holds real answers against it.
+//! A body is described by an example with types in place of its values: `"int"`, `"number"`,
+//! `"text"`, `"flag"`, `"any"`. A type with a `?` can be null, and so can an object with the key
+//! `?`; a key with a `?` can be missing. `{"*": …}` has arbitrary keys. A key in parentheses is
+//! deprecated, and kept for older clients. `openapi.json` is generated from these examples, and a
+//! test checks real responses against it.
 
 use super::openapi::{document, operation};
 use super::{
@@ -24,7 +25,8 @@ struct Routes {
 }
 
 impl Routes {
-    /// `path` may name parameters: `/path?one&two`. An answer that is no JSON is described by its type, such as `text/plain`.
+    /// Adds a route. `path` may list query parameters: `/path?one&two`. A response that is not JSON
+    /// is described by its content type, such as `text/plain`.
     fn add<T: 'static>(
         mut self,
         method: MethodFilter,

@@ -1,6 +1,7 @@
-//! Which nodes an operator means, in the words of a shell: `state=deploy-failed group=r12 age>10m sim-*`. A node has to fit one of
-//! the names and each of the other words. A MAC address, the address of a BMC, and the first eight characters of a UUID are names too.
-//! So are host ranges and address blocks. The page, its address and the command line use the same words.
+//! Node selectors, such as `state=deploy-failed group=r12 age>10m sim-*`. A node must match one of
+//! the names and all of the filters. MAC addresses, BMC addresses, the first eight characters of a
+//! UUID, host ranges and address blocks also count as names. The dashboard, its URL and the command
+//! line use the same syntax.
 
 mod pattern;
 
@@ -20,30 +21,31 @@ use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// Words that are read at most: a list of names may be long.
+/// Maximum number of terms. A list of names may be long.
 const WORDS_MAX: usize = 2000;
 
-/// The former word for `conductor`. In Ironic, the `owner` of a node is a project, so it is only taken for a conductor where it
-/// can be nothing else: nobody switches the machines of others because he knows Ironic.
+/// The deprecated key for `conductor`. In Ironic, the `owner` of a node is a project, so the key is
+/// accepted only where it cannot mean a project. Otherwise a user who expects Ironic's meaning
+/// could switch other people's machines.
 const FORMER: &str = "owner";
 const MISREAD: &str = "`owner` may mean the conductor or the project of a node; write `conductor` for the conductor. \
                        `baremetal node list --owner` lists the nodes of a project";
 
-/// See the module.
+/// A parsed selector.
 #[derive(Debug, Default)]
 pub(super) struct Selector {
     names: Vec<String>,
-    /// Those of the names that may be something else of a node.
+    /// The names that could also be a MAC address, a BMC address or a UUID prefix.
     marks: Vec<Mark>,
-    /// Names with host ranges, and address blocks of BMCs. Like patterns, they may have gaps.
+    /// Host ranges, and address blocks of BMCs. As with patterns, not every member has to exist.
     ranges: Vec<HostRange>,
     blocks: Vec<Block>,
-    /// Those that are patterns for UUIDs; known when the first node is looked at.
+    /// The names that are UUID patterns; computed when the first node is matched.
     of_uuids: OnceLock<Vec<String>>,
     tests: Vec<Test>,
 }
 
-/// By what a machine is known in a data centre.
+/// An identifier of a machine other than its node's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Mark {
     Mac(String),
@@ -82,12 +84,12 @@ impl Mark {
 #[derive(Debug)]
 struct Test {
     of: Of,
-    /// Any of these patterns.
+    /// Patterns, of which one must match.
     wanted: Vec<String>,
-    /// Those of them that have host ranges.
+    /// The patterns that contain host ranges.
     ranges: Vec<HostRange>,
     is_negated: bool,
-    /// Whether it was written with the former word for `conductor`.
+    /// Whether the filter uses the deprecated key for `conductor`.
     is_former: bool,
 }
 
@@ -109,18 +111,18 @@ enum Of {
     Class,
     Driver,
     Error,
-    /// How long the node has been in its state: longer than this, or not.
+    /// Compares the time that the node has been in its provision state with this duration.
     Age(Duration),
 }
 
 impl Of {
-    /// Its word.
+    /// Returns the key as written in a selector.
     fn key(self) -> &'static str {
         let known = KEYS.iter().find(|(_, of)| *of == self);
         known.map_or("age", |(key, _)| key)
     }
 
-    /// Whether the values are those that somebody has chosen.
+    /// Whether the values are free-form instead of a fixed set.
     const fn is_free(self) -> bool {
         matches!(
             self,
@@ -128,12 +130,12 @@ impl Of {
         )
     }
 
-    /// Whether its values may have host ranges. The others can contain brackets themselves.
+    /// Whether the values may have host ranges. Values of other keys can contain literal brackets.
     const fn has_ranges(self) -> bool {
         matches!(self, Self::Rack | Self::Conductor | Self::Group)
     }
 
-    /// What the node has.
+    /// Returns the node's value for this key.
     fn value(self, state: &ClusterState, node: &NodeRecord) -> String {
         let yes = |is: bool| if is { "yes" } else { "no" };
         match self {
@@ -170,12 +172,12 @@ impl Of {
             Self::Class => node.resource_class.as_deref().unwrap_or("none").to_owned(),
             Self::Driver => node.driver.to_string(),
             Self::Error => node.last_error.as_deref().unwrap_or_default().to_owned(),
-            // It is compared as a time.
+            // Ages are compared as durations, not as text.
             Self::Age(_) => String::new(),
         }
     }
 
-    /// The values that there are; none if they can be any.
+    /// Returns the valid values; empty if any value is valid.
     fn values(self) -> Vec<String> {
         let all: Vec<&str> = match self {
             Self::State => ProvisionState::ALL.iter().map(|one| one.as_str()).collect(),
@@ -225,10 +227,10 @@ const KEYS: [(&str, Of); 16] = [
 ];
 
 impl Selector {
-    /// Reads the words.
+    /// Parses a selector.
     ///
     /// # Errors
-    /// What is wrong with one of them.
+    /// A message that describes the invalid term.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let words: Vec<&str> = text.split_whitespace().collect();
         if words.len() > WORDS_MAX {
@@ -280,7 +282,8 @@ impl Selector {
         !self.blocks.is_empty() && address().is_some_and(is_in_block)
     }
 
-    /// What some node has to have, or somebody has mistyped it: names, and values that can be any.
+    /// Returns the names and negated free-form values that some node must have. Otherwise they are
+    /// probably typos.
     pub(super) fn expected(&self) -> Expected {
         let names = self.names.iter().filter(|name| !name.contains('*'));
         let marks = names
@@ -291,7 +294,7 @@ impl Selector {
             .iter()
             .filter(|test| test.is_negated && test.of.is_free());
         let values = tests.flat_map(|test| test.wanted.iter().map(|wanted| (test.of, wanted)));
-        // What nobody has may be asked for: `conductor=none`.
+        // `none` is valid even if no node has it, as in `conductor=none`.
         let values = values.filter(|(_, wanted)| *wanted != "none");
         let former = self.tests.iter().filter(|test| test.is_former);
         Expected {
@@ -303,13 +306,14 @@ impl Selector {
         }
     }
 
-    /// What to write instead of a former word.
+    /// Returns a warning if the selector uses the deprecated key.
     pub(super) fn warning(&self) -> Option<String> {
         let is_former = self.tests.iter().any(|test| test.is_former);
         is_former.then(|| format!("`{FORMER}=` is now called `conductor=`"))
     }
 
-    /// A pattern means UUIDs only if no name fits it: `db*` must not switch one in 256 of the web servers.
+    /// Returns the patterns that apply to UUIDs. A pattern does so only if it matches no name:
+    /// `db*` must not switch one in 256 of the web servers.
     fn of_uuids(&self, state: &ClusterState) -> &[String] {
         self.of_uuids.get_or_init(|| {
             let may_be = |word: &&String| {
@@ -331,7 +335,7 @@ impl Selector {
         })
     }
 
-    /// Whether it means this node.
+    /// Whether the selector matches this node.
     pub(super) fn fits(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
         let is_named = || {
             let name = node.name.as_deref().unwrap_or_default().to_lowercase();
@@ -379,7 +383,7 @@ impl Test {
         })?;
         let value = value.to_lowercase();
         let (mut wanted, mut ranges) = (Vec::new(), Vec::new());
-        // The former word is checked against projects, for which there are no ranges.
+        // The deprecated key is checked against projects, which have no ranges.
         if of.has_ranges() && !is_former {
             for one in split_list(&value) {
                 ranges.extend(HostRange::parse(one)?);
@@ -397,7 +401,8 @@ impl Test {
             return Err(format!("invalid {key} '{wrong}'; use one of {values}"));
         }
         if is_former && is_negated && wanted.iter().any(|wanted| wanted == "none") {
-            // For a conductor that is nearly every node, for a project perhaps none.
+            // Read as the conductor, this matches nearly every node; read as the project, perhaps
+            // none.
             return Err(MISREAD.to_owned());
         }
         Ok(Self {
@@ -428,16 +433,16 @@ impl Test {
 /// See [`Selector::expected`].
 pub(super) struct Expected {
     names: HashSet<String>,
-    /// What some of these names may mean besides the name of a node.
+    /// The names that could also be a MAC address, a BMC address or a UUID prefix.
     marks: Vec<(String, Mark)>,
     values: Vec<(Of, String)>,
-    /// What was asked for with the former word for `conductor`.
+    /// Values given with the deprecated key for `conductor`.
     former: Vec<String>,
     is_misread: bool,
 }
 
 impl Expected {
-    /// Takes out what this node has.
+    /// Removes the names and values that this node has.
     pub(super) fn see(&mut self, state: &ClusterState, node: &NodeRecord) {
         if !self.names.is_empty() {
             let name = node.name.as_deref().unwrap_or_default().to_lowercase();
@@ -463,12 +468,12 @@ impl Expected {
         }
     }
 
-    /// Why the selection may not be what its author means.
+    /// Returns an error message if `owner` is ambiguous in this selector.
     pub(super) fn misread(&self) -> Option<&'static str> {
         self.is_misread.then_some(MISREAD)
     }
 
-    /// What no node has had.
+    /// Returns an error message for a name or value that no node had.
     pub(super) fn missing(self) -> Option<String> {
         let name = self.names.into_iter().min();
         let name = name.map(|name| {
@@ -498,10 +503,10 @@ fn is_like(pattern: &str, text: &str) -> bool {
     text.ends_with(end)
 }
 
-/// `10m` as a duration.
+/// Parses a duration such as `10m`.
 ///
 /// # Errors
-/// The text is none.
+/// The text is not a duration.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     span_of(text).ok_or_else(|| format!("'{text}' is not a duration; use 30s, 10m, 2h or 3d"))
 }

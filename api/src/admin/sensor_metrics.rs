@@ -1,4 +1,5 @@
-//! The sensor readings and events of this conductor's nodes as metrics. No label names a node or a sensor.
+//! The sensor readings and events of this conductor's nodes as metrics. No label names a node or a
+//! sensor.
 
 use baton_model::machine::{Health, Measure, SensorCounts, SensorDigest, SensorKind, Unit};
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};

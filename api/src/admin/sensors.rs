@@ -1,4 +1,5 @@
-//! `GET /admin/v1/nodes/{node}/sensors`: the readings and events that the conductor of a node has. It answers at once, and renews old ones.
+//! `GET /admin/v1/nodes/{node}/sensors`: the readings and events cached by the node's conductor.
+//! The response is immediate; old readings are refreshed in the background.
 
 use super::Admin;
 use super::error::AdminError;
@@ -12,7 +13,7 @@ use baton_model::port::node::{NodeAnswer, NodeRequest};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// The report, or why there is none.
+/// Fetches the report from the node's conductor, or returns the reason why there is none.
 async fn ask(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, Box<str>> {
     if !PowerDriver::of(node).has_bmc() {
         return Err("the node has no BMC".into());
@@ -33,7 +34,7 @@ async fn ask(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, Box<str>>
     Err("unexpected reply from the conductor of the node".into())
 }
 
-/// The highest value in this unit over time, if the machine measures in it.
+/// Returns the history of peak values in this unit, if the machine has such sensors.
 fn highest(report: &SensorReport, unit: Unit) -> Option<Value> {
     let points = report.history.iter().filter_map(|(at, peaks)| {
         Some(json!({"at": time(*at), "value": peaks[unit as usize]?.value()}))
@@ -43,7 +44,7 @@ fn highest(report: &SensorReport, unit: Unit) -> Option<Value> {
         .then(|| json!({"kind": unit.kind().as_str(), "unit": unit.as_str(), "points": points}))
 }
 
-/// See the module.
+/// Handles `GET /admin/v1/nodes/{node}/sensors`.
 pub(super) async fn show(
     State(admin): State<Arc<Admin>>,
     Path(ident): Path<String>,

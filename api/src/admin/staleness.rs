@@ -1,7 +1,9 @@
-//! Staleness: how old the last confirmed read of each node's power state is. It is the promise that power sync makes.
+//! Staleness: the age of the last confirmed read of each node's power state. Power sync's service
+//! level is measured by it.
 //!
-//! Every conductor counts its own nodes as they are read; here the counts are added up. Only the owners of the nodes shown
-//! are asked for more, so a report costs the same in a fleet of a hundred and of a hundred thousand.
+//! Every conductor keeps counts for its own nodes, and this module adds them up. Details are
+//! fetched only for the listed nodes, so a report costs the same for a hundred nodes and for a
+//! hundred thousand.
 
 use super::Admin;
 use crate::http::reply::Reply;
@@ -19,30 +21,31 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-/// Most nodes listed.
+/// Maximum number of nodes listed.
 const WORST_MAX: usize = 200;
-/// Nodes listed unless asked otherwise.
+/// Default number of nodes listed.
 const WORST: usize = 20;
-/// Owners asked at once for what they know of the nodes shown.
+/// Maximum number of concurrent requests for details of the listed nodes.
 const IN_FLIGHT_MAX: usize = 32;
-/// How long an owner is waited for.
+/// Timeout of one request for details.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How long a report serves later requests, so that many open dashboards cost one.
 const CACHE_FOR: Duration = Duration::from_secs(2);
-/// Upper edges of the shown histogram, in seconds.
+/// Upper bounds of the histogram buckets, in seconds.
 const EDGES_S: [u64; 10] = [5, 15, 30, 60, 120, 240, 600, 1800, 3600, 86_400];
 
 /// The last reports of all conductors.
 #[derive(Default)]
 pub(super) struct Cache(Mutex<Option<(Instant, Reports)>>);
 
-/// What each conductor told.
+/// The report of each conductor, or the error in fetching it.
 pub(super) type Reports = Arc<Vec<(ConductorId, Told)>>;
 
 impl Cache {
     /// The reports, at most [`CACHE_FOR`] old.
     pub(super) async fn get(&self, admin: &Admin) -> Reports {
-        // Held while the conductors are asked: later requests wait for the answers instead of asking again.
+        // The lock is held during the fetch, so concurrent requests wait for its result instead of
+        // fetching again.
         let mut cached = self.0.lock().await;
         if let Some((made, reports)) = &*cached
             && made.elapsed() < CACHE_FOR
@@ -55,7 +58,7 @@ impl Cache {
     }
 }
 
-/// Parameters.
+/// Query parameters.
 #[derive(Deserialize)]
 pub(super) struct Wish {
     worst: Option<usize>,
@@ -126,7 +129,7 @@ fn of(ages: &Ages, oldest_ms: Option<u64>) -> Value {
     json!({"p50": at(500), "p90": at(900), "p99": at(990), "max": oldest_ms})
 }
 
-/// The rows with the nodes' records and what their owners know of them now.
+/// Renders the rows with data from the node records and live state from the nodes' conductors.
 async fn shown(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<Value> {
     let known: Vec<(ConductorId, StaleNode, Option<NodeLive>)> = stream::iter(rows)
         .map(|(owner, row)| async move { (owner, row, live(admin, &row).await) })

@@ -1,5 +1,6 @@
-//! The token that a conductor draws for itself where `[admin] token` is not set. It lies in the data directory, so that
-//! `baton cluster backup` works there without configuration, for whoever may read the data anyway and for nobody else.
+//! The random token that a conductor generates if `[admin] token` is not set. It is stored in the
+//! data directory, so that `baton cluster backup` works without configuration, but only for users
+//! who can read the data anyway.
 
 use super::AdminToken;
 use baton_config::Config;
@@ -18,7 +19,7 @@ fn configured(config: &Config) -> Option<Secret<String>> {
 }
 
 impl AdminToken {
-    /// What callers of the admin endpoint have to show. Draws a new token with each start, where none is configured.
+    /// Returns the configured token, or generates and stores a new one at each start.
     #[must_use]
     pub fn of_conductor(config: &Config, entropy: &dyn Entropy) -> Self {
         if let Some(token) = configured(config) {
@@ -36,7 +37,8 @@ impl AdminToken {
         Self::Drawn(Secret::new(token))
     }
 
-    /// What `baton cluster` shows to the conductor of this configuration; `None` if this user may not read it.
+    /// Returns the token that `baton cluster` sends to the conductor of this configuration; `None`
+    /// if this user cannot read it.
     #[must_use]
     pub fn of_operator(config: &Config) -> Option<Secret<String>> {
         configured(config).or_else(|| fs::read_to_string(file(config)).ok().map(Secret::new))

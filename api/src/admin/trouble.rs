@@ -1,4 +1,5 @@
-//! Whether a node needs somebody, and why. The list of what needs attention, the fleet and the metric of health all ask here.
+//! Classifies the problems of a node that need an operator. Used by the attention list, the fleet
+//! list and the health metric.
 
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
@@ -7,18 +8,21 @@ use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord, Onsets};
 
-/// The health of a machine, if it is bad. Maintenance says that somebody knows, and power sync does not renew it then.
+/// Returns the health of a machine if it is bad. Nodes in maintenance are excluded: an operator
+/// already knows, and power sync does not refresh their health.
 pub(super) fn bad_health(node: &NodeRecord) -> Option<Health> {
     node.health()
         .filter(|health| *health > Health::Ok && !node.maintenance)
 }
 
-/// Whether its BMC has logged a critical event lately. Power sync does not end this in maintenance either.
+/// Whether the BMC has recently logged a critical event. Nodes in maintenance are excluded, because
+/// power sync does not clear their alarm.
 pub(super) fn has_log_alarm(node: &NodeRecord) -> bool {
     node.log_alarm.as_ref().is_some_and(|alarm| alarm.is_open) && !node.maintenance
 }
 
-/// Why a machine waits now. A hardware fault comes first, whatever has begun the hold.
+/// Returns the current reason for a hold. A hardware fault overrides the original reason, unless
+/// that is a restore.
 pub(super) const fn held_for(held: &Held) -> HoldReason {
     match held.reason {
         HoldReason::Restore => HoldReason::Restore,
@@ -27,10 +31,10 @@ pub(super) const fn held_for(held: &Held) -> HoldReason {
     }
 }
 
-/// What is wrong with a node that nobody works on.
+/// A problem of a node that needs an operator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Trouble {
-    /// Why it waits for a decision, and the power state that it has.
+    /// The node waits for a decision: the reason, and its current power state.
     Held(HoldReason, Option<PowerState>),
     Login,
     Fault(&'static str),
@@ -41,7 +45,7 @@ pub(super) enum Trouble {
 }
 
 impl Trouble {
-    /// The troubles of a node: a hold, one in managing it, and those of its hardware.
+    /// Returns the node's problems: a hold, at most one management problem, and hardware problems.
     pub(super) fn of(node: &NodeRecord) -> impl Iterator<Item = Self> + use<> {
         node.awaiting_decision()
             .map(|held| Self::Held(held_for(held), node.power_state))
@@ -66,7 +70,7 @@ impl Trouble {
         }
     }
 
-    /// When it began.
+    /// Returns when the problem began.
     pub(super) fn since(self, node: &NodeRecord) -> Option<WallMs> {
         match self {
             // The hold of a restore has the time of the backup.
@@ -119,7 +123,7 @@ impl Trouble {
         }
     }
 
-    /// What can be decided about such nodes, as paths below `/admin/v1/corrections`.
+    /// Returns the possible decisions for such nodes, as paths below `/admin/v1/corrections`.
     pub(super) const fn decisions(self) -> &'static [&'static str] {
         match self {
             Self::Held(HoldReason::Restore, _) => &["accept"],

@@ -1,7 +1,8 @@
-//! `GET /admin/v1/watch`: node changes as they are applied here, as server-sent events.
+//! `GET /admin/v1/watch`: node changes as this conductor applies them, as server-sent events.
 //!
-//! Each event carries what the node is after the change, so a reader needs no second request; several changes of one node
-//! in a row may be told as one. A reader that falls behind is told `reset` and reads everything again.
+//! Each event carries the node's state after the change, so a client needs no second request;
+//! consecutive changes of one node may be merged. A client that falls behind gets `reset` and must
+//! read everything again.
 
 use super::Admin;
 use super::error::AdminError;
@@ -25,10 +26,11 @@ use tokio::time::timeout;
 /// Most readers at once: dashboards and a few exporters.
 pub(super) const WATCHERS_MAX: usize = 64;
 
-/// A silent stream says that it is alive this often; proxies cut idle connections after a minute.
+/// Interval of keep-alive comments on an idle stream; proxies close idle connections after a
+/// minute.
 const ALIVE_EVERY: Duration = Duration::from_secs(15);
 
-/// Answers with the stream.
+/// Responds with the event stream.
 pub(super) async fn watch(State(admin): State<Arc<Admin>>) -> Response {
     let Ok(permit) = Arc::clone(&admin.watchers).try_acquire_owned() else {
         let text = "Too many clients are watching this conductor; use another one.";

@@ -1,8 +1,8 @@
-//! One read barrier for many concurrent reads.
+//! Shares one read barrier among concurrent reads.
 //!
-//! A read must not return what was true before it was sent. So it waits for a barrier that *starts* after it arrived;
-//! all reads that arrive while one barrier runs share the next. Under load the cost of barriers is thus bounded by
-//! their round trip, not by the number of reads.
+//! A read must not return stale data, so it waits for a barrier that *starts* after the read
+//! arrived. All reads that arrive while one barrier runs share the next. Under load, the cost of
+//! barriers thus depends on their round-trip time, not on the number of reads.
 
 use baton_model::port::cluster::{ProposeError, Proposer};
 use futures_util::FutureExt;
@@ -17,7 +17,7 @@ pub(crate) type Turn = Shared<Pin<Box<dyn Future<Output = Result<(), ProposeErro
 struct Queue {
     /// The newest barrier: running, finished, or waiting for its predecessor.
     newest: Option<Turn>,
-    /// Whether `newest` has not started yet, so that it still serves whoever arrives.
+    /// Whether `newest` has not started yet, so that new reads can still share it.
     pending: bool,
 }
 
@@ -46,7 +46,7 @@ impl Barriers {
         let shared = Arc::clone(&self.queue);
         let turn: Turn = async move {
             if let Some(before) = before {
-                // Its result is for those who waited for it; only its end matters here.
+                // Only the completion of the previous barrier matters here, not its result.
                 drop(before.await);
             }
             shared

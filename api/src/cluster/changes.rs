@@ -1,27 +1,28 @@
-//! `Changes`: tells waiting requests that the replicated state has moved, and watchers which nodes did.
+//! `Changes`: notifies waiting requests that the replicated state has changed, and watchers which
+//! nodes changed.
 
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::port::cluster::ChangeSink;
 use baton_model::state::Change;
 use tokio::sync::{broadcast, watch};
 
-/// Changes that a watcher may be behind before it is told to start over. At a thousand changes a second a reader has four
-/// seconds.
+/// How many changes a watcher may lag behind before it gets a reset. At a thousand changes a
+/// second, that is four seconds.
 const BEHIND_MAX: usize = 4096;
 
-/// What watchers are told.
+/// An update for watchers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Told {
     /// This node was created, changed or deleted.
     Node(NodeId),
     /// Anything may have changed.
     Reset,
-    /// This conductor answers nobody any more.
+    /// This conductor is shutting down.
     End,
 }
 
-/// A bell that rings with every applied entry. Register it with the state machine and hand it to the API; a request
-/// that waits for a lock looks again each time it rings.
+/// Signals every applied log entry. Register it with the state machine and pass it to the API; a
+/// request that waits for a lock checks again after each signal.
 #[derive(Debug)]
 pub struct Changes {
     bell: watch::Sender<LogIndex>,
@@ -38,17 +39,17 @@ impl Default for Changes {
 }
 
 impl Changes {
-    /// A receiver that rings for entries applied from now on.
+    /// Returns a receiver that is notified of entries applied from now on.
     pub(crate) fn listen(&self) -> watch::Receiver<LogIndex> {
         self.bell.subscribe()
     }
 
-    /// Ends the streams of watchers, which would hold up the end of this conductor.
+    /// Ends the streams of watchers, which would otherwise delay the shutdown.
     pub(crate) fn end(&self) {
         drop(self.told.send(Told::End));
     }
 
-    /// A receiver that names the nodes changed from now on.
+    /// Returns a receiver for the nodes changed from now on.
     pub(crate) fn told(&self) -> broadcast::Receiver<Told> {
         self.told.subscribe()
     }
@@ -56,7 +57,7 @@ impl Changes {
 
 impl ChangeSink for Changes {
     fn applied(&self, index: LogIndex, changes: &[Change]) {
-        // Nobody listens most of the time, and then these are two atomic loads.
+        // Usually there are no receivers, and then this costs two atomic loads.
         if self.bell.receiver_count() > 0 {
             self.bell.send_replace(index);
         }

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-/// How many requests may wait for node locks at once; each holds a connection and its body. Beyond it a locked node answers 409
-/// at once, which clients retry.
+/// How many requests may wait for node locks at once; each holds a connection and its body. Further
+/// requests for a locked node get 409 immediately, which clients retry.
 const WAITERS_MAX: usize = 1024;
 
-/// Lets requests wait.
+/// Lets requests wait until nodes are unlocked.
 pub(super) struct Locks {
     state: StateView,
     changes: Arc<Changes>,
@@ -48,7 +48,8 @@ impl Locks {
         self.until(deadline, || self.held(nodes)).await
     }
 
-    /// Waits until a node is not locked, or in another provision state than here: a user may end work that waits for the machine.
+    /// Waits until the node is unlocked or its provision state differs from that in `node`: a user
+    /// may abort work that waits for the machine.
     ///
     /// # Errors
     /// Ironic's 409 at the deadline.
@@ -103,7 +104,7 @@ struct Held {
 }
 
 impl Held {
-    /// Ironic's 409, and the line in the log that its operators look for.
+    /// Returns Ironic's 409, and logs the line that Ironic operators search for.
     fn refuse(self) -> ApiError {
         let (node, conductor, held_for) = (self.node, &*self.host, self.purpose);
         tracing::debug!(

@@ -1,8 +1,9 @@
-//! `Cluster`: the cluster as handlers see it. They read its state behind a barrier, change it by proposals, and hand work to the
-//! owners of nodes.
+//! `Cluster`: the handlers' access to the cluster. Handlers read its state behind a barrier, change
+//! it with proposals, and send work to the conductors of nodes.
 //!
-//! Changes are optimistic: read, decide, propose with the revision that was read, and start over if the record has moved. So two
-//! clients that patch one node at once both succeed, one after the other, on what they really saw.
+//! Changes use optimistic concurrency: read, decide, propose with the revision that was read, and
+//! retry if the record has changed. So two clients that patch one node concurrently both succeed,
+//! one after the other, each on the newest state.
 
 pub(crate) mod barrier;
 pub(crate) mod changes;
@@ -37,35 +38,35 @@ use std::sync::{Arc, RwLockReadGuard};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// How often a change starts over because the record moved under it. Each time somebody else's change succeeded, so more than
-/// this many in a row means a client that hammers one record.
+/// Maximum number of attempts when the record changes concurrently. Each conflict means that
+/// another change succeeded, so more conflicts in a row indicate a client that hammers one record.
 const ATTEMPTS_MAX: u32 = 16;
 
 /// What the API needs from the rest of the process.
 pub struct Deps {
     /// The replicated state.
     pub state: StateView,
-    /// Changes it.
+    /// Proposes changes of the state.
     pub proposer: Arc<dyn Proposer>,
     /// Hands work to the owners of nodes.
     pub nodes: Arc<dyn NodeGateway>,
-    /// Time and chance.
+    /// Clock and randomness.
     pub env: Env,
-    /// Rings when the state changes; has to be registered with the state machine.
+    /// Signals state changes; must be registered with the state machine.
     pub changes: Arc<Changes>,
-    /// Knows what the compute service has not heard of.
+    /// Reports the power events not yet delivered to Nova.
     pub notifier: Arc<dyn Notifier>,
-    /// Judges config drives.
+    /// Validates config drives.
     pub drives: Arc<dyn Drives>,
-    /// Who may do what.
+    /// The access policy.
     pub policy: Policy,
 }
 
-/// Among the extensions of a request that is part of a bulk action, whose starts are paced.
+/// A request extension that marks a part of a bulk action, whose power-ons are paced.
 #[derive(Clone, Copy)]
 pub(crate) struct Paced;
 
-/// The cluster as handlers get it.
+/// The axum extractor through which handlers get the cluster.
 pub(crate) type Handle = State<Arc<Cluster>>;
 
 /// Shared by all requests of one public API.
@@ -89,7 +90,8 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Whether it is certain that a lock refuses it, so that it need not be proposed.
+    /// Whether a node lock would certainly make `apply` refuse this change, so that proposing it
+    /// can wait.
     fn needs_lock(&self, state: &ClusterState) -> bool {
         let Command::NodeEdit(edit) = &self.command else {
             return false;
@@ -119,14 +121,17 @@ impl Cluster {
         self.options.get()
     }
 
-    // --- Reading ----------------------------------------------------------------------------------
+    // ---
+    // Reading ----------------------------------------------------------------------------------
 
-    /// Waits until the local state has everything that was acknowledged before the call, by any conductor.
+    /// Waits until the local state has everything that was acknowledged before the call, by any
+    /// conductor.
     pub(crate) async fn fresh(&self) -> Result<(), ApiError> {
         Ok(self.barriers.wait().await?)
     }
 
-    /// The local state. Nothing is applied while it is held, so hold it for microseconds.
+    /// Locks the local state for reading. No entry is applied while the guard is held, so hold it
+    /// only for microseconds.
     pub(crate) fn state(&self) -> RwLockReadGuard<'_, ClusterState> {
         self.state.read()
     }
@@ -137,10 +142,12 @@ impl Cluster {
         find_node(&self.state(), call, call.segment(0)).cloned()
     }
 
-    // --- Changing ---------------------------------------------------------------------------------
+    // ---
+    // Changing ---------------------------------------------------------------------------------
 
-    /// Proposes what `decide` makes of the newest state; `None` means that there is nothing to do. It is asked again when
-    /// somebody else was faster, and when a node's lock, for which this waits, is free. `what` is named where that never ends.
+    /// Proposes the change that `decide` computes from the newest state; `None` means that there is
+    /// nothing to do. `decide` runs again after a conflicting change, and after waiting for a
+    /// node's lock. `what` names the resource in the error if all attempts fail.
     pub(crate) async fn change<F>(&self, what: String, decide: F) -> Result<(), ApiError>
     where
         F: Fn() -> Result<Option<Change>, ApiError> + Send + Sync,
@@ -185,8 +192,8 @@ impl Cluster {
         self.change(what, || Ok(Some(change.clone()))).await
     }
 
-    /// Edits the node that the first segment of the path names, as `decide` makes of its newest state; no edits mean nothing
-    /// to do.
+    /// Applies the edits that `decide` computes from the newest record of the node in the first
+    /// path segment. An empty list means that there is nothing to do.
     pub(crate) async fn edit<F>(&self, call: &Call, decide: F) -> Result<(), ApiError>
     where
         F: Fn(&NodeRecord) -> Result<Vec<NodeEdit>, ApiError> + Send + Sync,
@@ -200,12 +207,12 @@ impl Cluster {
         .await
     }
 
-    /// Until when a request that comes now may wait for the locks of nodes.
+    /// Returns the deadline for a request that starts waiting for node locks now.
     pub(crate) fn lock_deadline(&self) -> Instant {
         Instant::now() + self.options().node_lock_wait
     }
 
-    /// Waits until the lock of a node is free, or the node in another provision state than here, or gone.
+    /// Waits until the node is unlocked, deleted, or in another provision state than in `node`.
     ///
     /// # Errors
     /// Ironic's 409 at the deadline.
@@ -217,9 +224,11 @@ impl Cluster {
         self.locks.until_moved(node, deadline).await
     }
 
-    // --- Work -------------------------------------------------------------------------------------
+    // ---
+    // Work -------------------------------------------------------------------------------------
 
-    /// Has the owner of a node do something. Returns when it is accepted, or done if the request says so.
+    /// Sends work to the node's conductor. Returns when the work is accepted or done, depending on
+    /// the kind of request.
     pub(crate) async fn work(
         &self,
         call: &Call,
@@ -235,7 +244,7 @@ impl Cluster {
         }
     }
 
-    /// Has a command sent to a node's BMC.
+    /// Sends a command to a node's BMC, through its conductor.
     pub(crate) async fn send(
         &self,
         call: &Call,
@@ -245,7 +254,7 @@ impl Cluster {
         self.work(call, node, NodeRequest::Command(command)).await
     }
 
-    /// Asks a node's machine something.
+    /// Reads from a node's BMC, through its conductor.
     pub(crate) async fn ask(
         &self,
         call: &Call,
@@ -292,14 +301,15 @@ impl Cluster {
         note(call, node.id, &request);
         let mut id = call.request_id();
         if let NodeRequest::Connect(Rewiring::Detach(_)) = request {
-            // It may take back what the same call has asked for, and is no repetition of that.
+            // A detach may roll back an attach of the same call, and must not be taken for a retry
+            // of that attach.
             id.0 = format!("{id}-detach").into();
         }
         Ok(self.nodes.request(node.id, id, request).await?)
     }
 }
 
-/// The change that makes these edits, if the node is still as it was read.
+/// Returns a change that applies these edits only if the node still has the revision that was read.
 pub(crate) fn edited(node: &NodeRecord, edits: Vec<NodeEdit>) -> Option<Change> {
     (!edits.is_empty()).then(|| Change {
         nodes: vec![node.id],
@@ -311,8 +321,8 @@ pub(crate) fn edited(node: &NodeRecord, edits: Vec<NodeEdit>) -> Option<Change> 
     })
 }
 
-/// Says in the log who asked for what may change a machine's power. It is told before the owner hears of it, so that whoever
-/// asks later why a machine went on or off finds the answer even if this conductor dies meanwhile.
+/// Logs who requested an action that may change a machine's power state. This happens before the
+/// request is forwarded, so the line exists even if this conductor dies meanwhile.
 fn note(call: &Call, node: NodeId, request: &NodeRequest) {
     let asked: &dyn Display = match request {
         NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => request,
@@ -320,7 +330,7 @@ fn note(call: &Call, node: NodeId, request: &NodeRequest) {
         NodeRequest::Command(BmcCommand::Power(PowerAction::Nmi)) => &"inject nmi",
         _ => return,
     };
-    // Without `http_basic` it is what the caller says of itself, or a proxy of it.
+    // Without `http_basic`, the user name is an unverified claim of the caller or its proxy.
     let claimed_user = call.user.as_deref();
     let request_id = call.request_id();
     tracing::info!(
@@ -357,7 +367,7 @@ pub(crate) fn seen_node<'a>(
     Ok(found)
 }
 
-/// The node of an ident, if the caller may do to it what he asks for.
+/// Finds a node by UUID or name, and checks that the caller may perform the request's action on it.
 pub(crate) fn find_node<'a>(
     state: &'a ClusterState,
     call: &Call,
@@ -368,7 +378,7 @@ pub(crate) fn find_node<'a>(
     Ok(found)
 }
 
-/// Whose a node is.
+/// Returns the node's owner and lessee, for policy checks.
 pub(crate) fn whose(node: &NodeRecord) -> Belonging {
     Belonging::to(node.owner.as_deref(), node.lessee.as_deref())
 }

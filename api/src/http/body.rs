@@ -1,4 +1,5 @@
-//! The bodies of requests: how large they may be, how long they may take, and how their text is encoded.
+//! The bodies of requests: how large they may be, how long they may take, and how their text is
+//! encoded.
 
 use super::budget::Reservation;
 use super::error::ApiError;
@@ -15,8 +16,8 @@ use tokio::time::timeout;
 
 /// Largest body of most requests (Ironic `[api]max_json_body_size`).
 pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
-/// Largest body of `PUT …/states/provision`, which may carry a config drive, and of an agent's inventory, with which it sends its
-/// logs.
+/// Largest body of `PUT …/states/provision`, which may carry a config drive, and of an agent's
+/// inventory, with which it sends its logs.
 const LARGE_BODY_BYTES_MAX: usize = 64 << 20;
 /// Most values of an agent's inspection data. It is parsed in parts, and an inspection goes on
 /// without the collectors' data if that is too large, so only what no machine sends is refused.
@@ -60,7 +61,8 @@ pub(crate) struct RequestBody {
 }
 
 impl RequestBody {
-    /// Refuses a body that is declared too large for `path`, which is in the form that routes know.
+    /// Creates the body for the normalized `path`. Fails if the declared size is too large for that
+    /// path.
     pub(super) fn new(
         path: &str,
         body: Unread,
@@ -88,18 +90,19 @@ impl RequestBody {
         })
     }
 
-    /// Whether the handler reads it, once it has authorized the request. Others are read before.
+    /// Whether the handler reads the body itself, after authorizing the request. Other bodies are
+    /// read before the handler runs.
     pub(crate) const fn is_deferred(&self) -> bool {
         self.is_deferred
     }
 
-    /// What has been read, as UTF-8 if it says how it is encoded. The memory stays reserved until
-    /// the last clone is dropped.
+    /// Returns the body read so far, converted to UTF-8 if it has a byte-order mark. The memory
+    /// stays reserved until the last clone is dropped.
     pub(crate) fn text(&self) -> Bytes {
         self.text.get().cloned().unwrap_or_default()
     }
 
-    /// Reads it, if that has not been done.
+    /// Reads the body, unless it was read already.
     pub(crate) async fn read(&self) -> Result<(), ApiError> {
         let unread = self
             .unread
@@ -178,7 +181,8 @@ fn too_large(bytes_max: usize) -> ApiError {
     ApiError::guard(StatusCode::PAYLOAD_TOO_LARGE, text)
 }
 
-/// The text after a byte-order mark, with which Windows begins its files: UTF-8 in the editor, UTF-16 in PowerShell.
+/// Decodes a body that starts with a byte-order mark, as Windows files do: UTF-8 from the editor,
+/// UTF-16 from PowerShell.
 fn decoded(body: Bytes) -> Result<Bytes, ApiError> {
     let unit: fn([u8; 2]) -> u16 = match &body[..] {
         [0xef, 0xbb, 0xbf, ..] => return Ok(body.slice(3..)),

@@ -7,18 +7,19 @@ use super::error::{ApiError, RETRY_AFTER_S};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// What each request has without counting: as much as the buffer of its connection. So heartbeats
+/// Bytes per request that are not counted: as much as the buffer of its connection. So heartbeats
 /// and power requests are never refused.
 const FREE_BYTES: usize = 64 << 10;
 /// For one account: the largest body with the most values, or a hundred usual config drives.
 const ACCOUNT_BYTES_MAX: usize = 128 << 20;
-/// For all projects together. No project can take the room that another needs for the largest body.
+/// For all projects together. One project cannot take the memory that another needs for the largest
+/// body.
 const PROJECTS_BYTES_MAX: usize = 192 << 20;
 
-/// Whose share a body uses.
+/// The account that a body is charged to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Account {
-    /// Everybody, at the paths that need no login.
+    /// All callers of the paths that need no login.
     Anonymous,
     /// Callers who have logged in; `None` for all without a project.
     Project(Option<Box<str>>),

@@ -1,4 +1,5 @@
-//! `Call`: everything a handler knows about its request. Making one is where the route's policy and gate are checked.
+//! `Call`: the request data that handlers use. Extracting it also checks the route's policy and
+//! minimum microversion.
 
 use super::body::RequestBody;
 use super::error::ApiError;
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// What the outer service learned about a request before it was routed.
+/// The data that the outer service determines for a request before routing.
 #[derive(Clone)]
 pub(crate) struct Arrival {
     pub(crate) version: Version,
@@ -31,30 +32,28 @@ pub(crate) struct Arrival {
 
 /// One routed, allowed request.
 pub(crate) struct Call {
-    /// The method.
     pub(crate) method: Method,
-    /// The negotiated version.
+    /// The negotiated microversion.
     pub(crate) version: Version,
     /// Scheme and authority of every link, without a trailing slash.
     pub(crate) base: Arc<str>,
-    /// The query.
     pub(crate) query: Query,
     /// The path below `/v1`, without a trailing slash.
     pub(crate) path: String,
     /// The body; see [`Call::is_body_deferred`].
     pub(crate) body: Bytes,
     source: Arc<RequestBody>,
-    /// The user, where callers are told apart.
+    /// The user name, if known.
     pub(crate) user: Option<Box<str>>,
-    /// What the caller may do.
+    /// The caller's permissions.
     pub(crate) access: Access,
     request_id: HeaderValue,
     params: Vec<String>,
 }
 
 impl Call {
-    /// The decoded variable segments of the path, in order. A route has as many as its pattern names, so a missing one
-    /// is a mistake in the route table; it reads as an empty name, which nothing has.
+    /// Returns a decoded variable segment of the path, by position. A missing segment is a bug in
+    /// the route table; it is returned as an empty name, which matches no resource.
     pub(crate) fn segment(&self, at: usize) -> &str {
         self.params.get(at).map_or("", String::as_str)
     }
@@ -64,7 +63,8 @@ impl Call {
         RequestId(self.request_id.to_str().unwrap_or_default().into())
     }
 
-    /// Refuses a filter, value or verb that came with a later version.
+    /// Returns 406 if the microversion is below 1.`since`, which introduced a filter, value or
+    /// verb.
     pub(crate) fn needs(&self, since: u16) -> Result<(), ApiError> {
         if self.version.has(since) {
             Ok(())
@@ -78,7 +78,7 @@ impl Call {
         Arguments::collect(&self.query, &self.body, known)
     }
 
-    /// The two links to something below `/v1`.
+    /// Returns the `self` and `bookmark` links for a path below `/v1`.
     pub(crate) fn links(&self, path: &str) -> Value {
         let base = &self.base;
         json!([

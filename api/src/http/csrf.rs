@@ -1,17 +1,20 @@
-//! Requests that a browser sends for a web page of somebody else.
+//! Protection against cross-site request forgery.
 //!
-//! Where nobody has to log in, or where browsers do it by themselves, every page that an operator looks at could change something
-//! here: for a form, browsers ask nobody. But they say for whom they send it: in `Sec-Fetch-Site`, to addresses with TLS and of
-//! the same computer, and with each POST in `Origin` (Fetch standard, "Append a request `Origin` header"; W3C Fetch Metadata).
-//! Programs send neither of them, and are let in whatever their `Content-Type`.
+//! If no login is needed, or the browser logs in automatically, any page that an operator visits
+//! could change something here, because browsers submit forms without a CORS preflight. But they
+//! identify the page: in `Sec-Fetch-Site`, for TLS and local addresses, and in `Origin` with each
+//! POST (Fetch standard, "Append a request `Origin` header"; W3C Fetch Metadata). Other programs
+//! send neither header, and are admitted whatever their `Content-Type`.
 //!
-//! Before anything but a plain POST, browsers ask with `OPTIONS` whether a foreign page may, and baton never says so.
+//! For any change but a plain POST, browsers first send a preflight `OPTIONS`, which baton never
+//! grants.
 
 use super::error::ApiError;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 
-/// Refuses a change for a foreign page. `names`: what this listener is called in URLs, with the port if there is one.
+/// Refuses a modifying request from a page of another site. `names` are this listener's names in
+/// URLs, with the port if there is one.
 pub(crate) fn refuse_foreign_page(request: &Parts, names: &[&str]) -> Result<(), ApiError> {
     if request.method.is_safe() || !is_foreign(request, names) {
         return Ok(());
@@ -25,22 +28,23 @@ pub(crate) fn refuse_foreign_page(request: &Parts, names: &[&str]) -> Result<(),
 fn is_foreign(request: &Parts, names: &[&str]) -> bool {
     let headers = &request.headers;
     if let Some(site) = headers.get("sec-fetch-site") {
-        // `none`: the user himself, as with an address that he types.
+        // `none` means that the user initiated the request, for example by typing the address.
         return !matches!(site.as_bytes(), b"same-origin" | b"none");
     }
     let Some(origin) = headers.get(header::ORIGIN) else {
         return false;
     };
-    // A proxy may have changed the name under which a page knows baton. What browsers ask about first needs no name.
+    // A proxy may have rewritten the host name. Requests that need a preflight are safe without
+    // comparing names.
     if request.method != Method::POST || is_json(headers) {
         return false;
     }
-    // A page that hides where it comes from says `null`.
+    // A page that hides its origin sends `null`.
     let origin = origin.to_str().unwrap_or("null");
     !names.iter().any(|name| is_of(origin, name))
 }
 
-/// The name of the listener that the client used, if it says one.
+/// Returns the host name that the client used for the listener; empty if it sent none.
 pub(crate) fn name_of(request: &Parts) -> &str {
     let host = request.headers.get(header::HOST);
     let named = request.uri.authority().map(|authority| authority.as_str());
@@ -48,7 +52,7 @@ pub(crate) fn name_of(request: &Parts) -> &str {
     named.or(host).unwrap_or_default()
 }
 
-/// Whether pages of this origin come from here. Browsers leave the usual port away, and write names in small letters.
+/// Whether `origin` refers to the host `name`. Browsers omit the default port and use lower case.
 fn is_of(origin: &str, name: &str) -> bool {
     let (rest, port) = match origin.split_once("://") {
         Some(("http", rest)) => (rest, ":80"),
@@ -100,7 +104,7 @@ mod tests {
             ("POST", &[("origin", "null")], true),
             ("POST", &[("origin", "")], true),
             ("GET", &[("origin", "http://evil.example")], false),
-            // The browser has asked before, and was not allowed to: it is a proxy's page.
+            // A cross-site preflight would have failed, so this is our own page behind a proxy.
             ("PUT", &[("origin", "http://bm.example")], false),
             (
                 "POST",

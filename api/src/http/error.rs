@@ -1,4 +1,5 @@
-//! Error replies with Ironic's bodies: a JSON document whose `error_message` is itself JSON in a string.
+//! Error responses with Ironic's bodies: a JSON document whose `error_message` is itself JSON in a
+//! string.
 
 use super::out::Out;
 use super::reply::Reply;
@@ -12,7 +13,7 @@ use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::NodeError;
 use std::borrow::Cow;
 
-/// Seconds that a client is told to wait when the cluster has no leader. An election takes about one second
+/// `Retry-After` in seconds when the cluster has no leader. An election takes about one second
 /// (`docs/adr`), so the first retry mostly succeeds.
 pub(crate) const RETRY_AFTER_S: u32 = 1;
 
@@ -25,15 +26,15 @@ const TEXT_BYTES_MAX: usize = 32 << 10;
 enum Shape {
     /// `faultcode`, `faultstring`, `debuginfo` inside the wrapper.
     Application,
-    /// `code`, `title`, `description` inside the wrapper: what Ironic's web framework answers.
+    /// `code`, `title`, `description` inside the wrapper, as from Ironic's web framework.
     Framework,
-    /// `faultcode`, `faultstring` without the wrapper: what its guards answer.
+    /// `faultcode`, `faultstring` without the wrapper, as from Ironic's request guards.
     Bare,
-    /// `message` and `code` under `error`: what its basic authentication answers.
+    /// `message` and `code` under `error`, as from Ironic's basic authentication.
     Basic,
 }
 
-/// A request that is refused or failed, with everything its reply says.
+/// The error response to a refused or failed request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ApiError {
     pub(crate) status: StatusCode,
@@ -70,12 +71,12 @@ impl ApiError {
         Self::new(StatusCode::NOT_FOUND, text)
     }
 
-    /// 500: a bug of ours.
+    /// 500: a bug in baton.
     pub(crate) fn internal(text: &'static str) -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     }
 
-    /// 500: the owner of a node answered something else than it was asked.
+    /// 500: the node's conductor sent a response of the wrong kind.
     pub(crate) fn unexpected_reply() -> Self {
         Self::internal("Internal error: unexpected reply from the node's conductor.")
     }
@@ -90,7 +91,7 @@ impl ApiError {
         Self::new(StatusCode::NOT_ACCEPTABLE, "Request not acceptable.")
     }
 
-    /// 406, naming the version that would do.
+    /// 406, naming the minimum required version.
     pub(crate) fn needs_version(since: u16) -> Self {
         Self::new(
             StatusCode::NOT_ACCEPTABLE,
@@ -98,7 +99,7 @@ impl ApiError {
         )
     }
 
-    /// What the framework says when no route matches.
+    /// The 404 of Ironic's web framework when no route matches.
     pub(crate) fn no_route() -> Self {
         Self {
             shape: Shape::Framework,
@@ -106,7 +107,7 @@ impl ApiError {
         }
     }
 
-    /// What the framework says when the route has no such method.
+    /// The 405 of Ironic's web framework when the route has no such method.
     pub(crate) fn no_method() -> Self {
         Self {
             shape: Shape::Framework,
@@ -117,7 +118,7 @@ impl ApiError {
         }
     }
 
-    /// 406 of the framework: the client accepts nothing that we have.
+    /// The 406 of Ironic's web framework: the client does not accept JSON.
     pub(crate) fn no_media_type() -> Self {
         Self {
             shape: Shape::Framework,
@@ -129,7 +130,7 @@ impl ApiError {
         }
     }
 
-    /// An error of the guards that stand before the application.
+    /// An error of the request guards, such as size limits, which run before the application.
     pub(crate) fn guard(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
         Self {
             shape: Shape::Bare,
@@ -145,13 +146,13 @@ impl ApiError {
         }
     }
 
-    /// The same, asking for credentials.
+    /// Adds a `WWW-Authenticate` challenge.
     pub(crate) fn challenging(mut self, challenge: impl Into<Cow<'static, str>>) -> Self {
         self.challenge = Some(challenge.into());
         self
     }
 
-    /// What a refused command about a node means to its user.
+    /// Converts the cluster's refusal of a command on a node to an API error.
     pub(crate) fn refused(node: NodeId, refusal: Refusal) -> Self {
         match refusal {
             Refusal::Rule(refused) => refused.into(),
@@ -160,14 +161,14 @@ impl ApiError {
             Refusal::Moved { .. } => Self::conflict(format!(
                 "Node {node} was changed by another request; please retry."
             )),
-            // What conductors are refused, never users.
+            // These refusals apply only to commands of conductors, never to those of users.
             Refusal::Fenced { .. } | Refusal::SessionOver | Refusal::HostTaken => {
                 Self::internal("Internal error: unexpected refusal.")
             }
         }
     }
 
-    /// 503, with the time to come back.
+    /// 503 with `Retry-After`.
     pub(crate) fn unavailable(text: impl Into<Cow<'static, str>>, retry_after_s: u32) -> Self {
         Self {
             retry_after_s: Some(retry_after_s),

@@ -1,9 +1,10 @@
-//! Names and uuids, as paths, queries and bodies have them.
+//! Parsing of names and UUIDs in paths, queries and bodies.
 
 use baton_model::env::Entropy;
 use uuid::{Builder, Uuid};
 
-/// A uuid that a client wrote. Only the hyphenated form counts: the others would make names such as `deadbeef…` ambiguous.
+/// A uuid that a client wrote. Only the hyphenated form counts: the others would make names such as
+/// `deadbeef…` ambiguous.
 pub(crate) fn parse_uuid(text: &str) -> Option<Uuid> {
     (text.len() == 36)
         .then(|| Uuid::try_parse(text).ok())
@@ -18,7 +19,7 @@ pub(crate) fn is_name(text: &str) -> bool {
             .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~'))
 }
 
-/// A fresh uuid. It costs two draws from the process's own generator, no system call.
+/// Generates a random UUID from the process's own generator, without a system call.
 pub(crate) fn draw_uuid(entropy: &dyn Entropy) -> Uuid {
     let bits = u128::from(entropy.next_u64()) << 64 | u128::from(entropy.next_u64());
     Builder::from_random_bytes(bits.to_be_bytes()).into_uuid()

@@ -14,10 +14,11 @@ struct Request {
     status: u16,
 }
 
-/// Upper bounds of the duration histogram, in seconds: from a read in memory to a write that waited for a lock.
+/// Upper bounds of the duration histogram, in seconds: from a read in memory to a write that waited
+/// for a lock.
 const DURATION_BUCKETS_S: [f64; 9] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.05, 0.25, 1.0, 5.0];
 
-/// What one public API counts.
+/// The metrics of one public API.
 pub(crate) struct Metrics {
     requests: Family<Request, Counter>,
     duration: Histogram,
@@ -33,7 +34,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Makes the counters visible in a registry.
+    /// Registers the metrics.
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register(
             "baton_api_requests",
@@ -47,7 +48,7 @@ impl Metrics {
         );
     }
 
-    /// Counts one answered request.
+    /// Counts one handled request.
     pub(crate) fn observe(&self, method: &Method, status: StatusCode, took: Duration) {
         let method = match *method {
             Method::GET => "GET",

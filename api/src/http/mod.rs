@@ -1,4 +1,4 @@
-//! One request in, one reply out: identity, version, body, routing, errors. Nothing here knows a resource.
+//! Generic request handling, independent of any resource: identity, version, body, routing, errors.
 
 pub(crate) mod body;
 mod budget;

@@ -1,7 +1,7 @@
-//! [`Origin`]: whether a request can be that of a deploy agent which has no token yet.
+//! [`Origin`]: whether a request may come from a deploy agent that has no token yet.
 //!
-//! A machine that boots from the network has no secret, and each former tenant knows its MAC addresses.
-//! Only the place that it calls from tells it from them.
+//! A machine that boots from the network has no secret, and every previous tenant knows its MAC
+//! addresses. Only the source of the request distinguishes the agent from them.
 
 use super::identity::Peer;
 use crate::cluster::Cluster;
@@ -12,7 +12,7 @@ use baton_model::inspection::subnet::is_in;
 use std::convert::Infallible;
 use std::net::IpAddr;
 
-/// Marks a request that has come to `[deploy] listen`, among its extensions.
+/// A request extension that marks requests to `[deploy] listen`.
 #[derive(Clone, Copy, Debug)]
 pub struct DeployListener;
 
@@ -24,8 +24,9 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Without `agent_networks`, the port of the API is closed to agents only where projects reach
-    /// it, and only once no conductor of a former version would accept them there.
+    /// Whether the request may come from an agent. Without `agent_networks`, the API port is closed
+    /// to agents only if projects can use it (Keystone), and only once no conductor of an older
+    /// version would still accept agents there.
     pub(crate) fn may_be_agent(self, cluster: &Cluster) -> bool {
         let options = cluster.options();
         let has_projects = matches!(options.auth, Auth::Keystone(_));
@@ -33,8 +34,8 @@ impl Origin {
         self.is_accepted(&options.agent_networks, is_api_closed)
     }
 
-    /// `networks` is `[deploy] agent_networks`. A refusal is logged, since the agent shows it only on
-    /// the console of its machine.
+    /// `networks` is `[deploy] agent_networks`. A refusal is logged, since the agent shows it only
+    /// on the console of its machine.
     fn is_accepted(self, networks: &[String], is_api_closed: bool) -> bool {
         let peer = self.peer.map(|peer| peer.to_canonical().to_string());
         let peer = peer.unwrap_or_default();

@@ -1,4 +1,5 @@
-//! `Out`: writes JSON straight into bytes. Lists of a thousand nodes are made of this, so nothing here builds a tree.
+//! `Out`: writes JSON directly into bytes. It renders lists of a thousand nodes, so it builds no
+//! tree.
 
 use baton_model::ids::WallMs;
 use baton_model::json::Json;
@@ -11,22 +12,21 @@ use uuid::Uuid;
 pub(crate) struct Out(Vec<u8>);
 
 impl Out {
-    /// Room for this many bytes.
+    /// Creates an empty text with this capacity in bytes.
     pub(crate) fn with_capacity(bytes: usize) -> Self {
         Self(Vec::with_capacity(bytes))
     }
 
-    /// How long it is.
+    /// Returns the length in bytes.
     pub(crate) const fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// The text.
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         self.0
     }
 
-    /// Text that is JSON already.
+    /// Appends text that is already JSON.
     pub(crate) fn raw(&mut self, text: &str) -> &mut Self {
         self.0.extend_from_slice(text.as_bytes());
         self
@@ -108,7 +108,7 @@ impl Out {
         else {
             return;
         };
-        // What is no JSON would be a mistake of a writer; then nothing is shown.
+        // Invalid JSON would be a bug in the writer; null is shown instead.
         let mut value = serde_json::from_str(text).unwrap_or(Value::Null);
         mask(&mut value, audience());
         self.0.truncate(start);

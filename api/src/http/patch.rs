@@ -1,7 +1,9 @@
-//! JSON patch (RFC 6902) with Ironic's rules: `add`, `replace` and `remove` only, in order, all or nothing.
+//! JSON patch (RFC 6902) with Ironic's rules: `add`, `replace` and `remove` only, in order, all or
+//! nothing.
 //!
-//! Paths are real RFC 6901 pointers of any depth; Ironic's own path pattern refuses `.`, `~0` and spaces although 1.98
-//! promises them. The patched document is the unmasked one, so a client changes single secrets without knowing others.
+//! Paths are real RFC 6901 pointers of any depth; Ironic's own path pattern refuses `.`, `~0` and
+//! spaces although 1.98 promises them. The patched document is the unmasked one, so a client
+//! changes single secrets without knowing others.
 
 use super::error::ApiError;
 use super::query::{JSON_DEPTH_MAX, parse_json};
@@ -27,14 +29,14 @@ enum Op {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Operation {
     op: Op,
-    /// The path as it came.
+    /// The path as the client sent it.
     pub(crate) path: String,
     /// Its decoded parts; never empty.
     tokens: Vec<String>,
 }
 
 impl Operation {
-    /// The field that it is about.
+    /// Returns the top-level field that the operation changes.
     pub(crate) fn root(&self) -> &str {
         self.tokens.first().map_or("", String::as_str)
     }
@@ -69,18 +71,17 @@ impl Patch {
             .map(Self)
     }
 
-    /// The operations.
     pub(crate) fn operations(&self) -> &[Operation] {
         &self.0
     }
 
-    /// The fields it is about.
+    /// Returns the top-level fields that the patch changes.
     pub(crate) fn roots(&self) -> BTreeSet<&str> {
         self.0.iter().map(Operation::root).collect()
     }
 
-    /// Whether it brings a value for `key` in the object `root`, alone or with the whole object.
-    /// [`MASK`] is none: it stands for the stored value.
+    /// Whether the patch sets a value for `key` in the object `root`, alone or with the whole
+    /// object. [`MASK`] does not count: it stands for the stored value.
     pub(crate) fn gives(&self, root: &str, key: &str) -> bool {
         let last = self.0.iter().rev().find_map(|operation| {
             let (Op::Add(value) | Op::Replace(value)) = &operation.op else {
@@ -95,7 +96,8 @@ impl Patch {
         last.is_some_and(|value| !value.is_null() && value != MASK)
     }
 
-    /// Applies it. On an error `document` is left half changed, for the caller to drop.
+    /// Applies the patch. After an error, `document` is partly changed and the caller must discard
+    /// it.
     pub(crate) fn apply(&self, document: &mut Map<String, Value>) -> Result<(), ApiError> {
         for operation in &self.0 {
             apply(operation, document).map_err(|reason| {
@@ -106,7 +108,7 @@ impl Patch {
         Ok(())
     }
 
-    /// The patch as error texts show it: Python's rendering, secrets masked, cut.
+    /// Renders the patch for error messages: in Python's notation, with secrets masked, truncated.
     fn shown(&self) -> String {
         let items = self
             .0

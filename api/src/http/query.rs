@@ -15,7 +15,8 @@ pub(crate) const JSON_DEPTH_MAX: u32 = 25;
 pub(crate) struct Query(Vec<(String, String)>);
 
 impl Query {
-    /// Decodes `a=b&c=d`. Bytes that are no UTF-8 become replacement characters, which no valid value holds.
+    /// Decodes `a=b&c=d`. Invalid UTF-8 becomes replacement characters, which no valid value
+    /// contains.
     pub(crate) fn parse(text: Option<&str>) -> Self {
         let text = text.unwrap_or_default();
         Self(
@@ -39,7 +40,8 @@ impl Query {
             .map(|(_, value)| value.as_str())
     }
 
-    /// The items of a list: with commas between them, as Python clients send it, or with a key for each, as Go clients do.
+    /// The items of a list: with commas between them, as Python clients send it, or with a key for
+    /// each, as Go clients do.
     pub(crate) fn list<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
         self.all(key)
             .flat_map(|list| list.split(','))
@@ -51,7 +53,7 @@ impl Query {
         self.get(key).map(|text| parse_flag(key, text)).transpose()
     }
 
-    /// Refuses keys that the endpoint does not know.
+    /// Refuses keys that are not in `known`.
     pub(crate) fn only(&self, known: &[&str]) -> Result<(), ApiError> {
         let unknown = self
             .0
@@ -99,7 +101,7 @@ impl Arguments {
         Ok(Self(map))
     }
 
-    /// An argument that is there and not null.
+    /// Returns an argument that is present and not null.
     pub(crate) fn get(&self, key: &str) -> Option<&Value> {
         self.0.get(key).filter(|value| !value.is_null())
     }
@@ -109,18 +111,18 @@ impl Arguments {
         self.0.remove(key).filter(|value| !value.is_null())
     }
 
-    /// What is left.
+    /// Returns the remaining arguments.
     pub(crate) fn into_map(self) -> Map<String, Value> {
         self.0
     }
 
-    /// A text that has to be there.
+    /// Returns a required string argument.
     pub(crate) fn text(&self, key: &'static str) -> Result<&str, ApiError> {
         self.opt_text(key)?
             .ok_or_else(|| ApiError::bad(format!("Missing mandatory parameter: {key}")))
     }
 
-    /// A text.
+    /// Returns an optional string argument.
     pub(crate) fn opt_text(&self, key: &'static str) -> Result<Option<&str>, ApiError> {
         match self.get(key) {
             None => Ok(None),
@@ -135,14 +137,14 @@ impl Arguments {
         }
     }
 
-    /// A boolean.
+    /// Returns an optional boolean argument.
     pub(crate) fn flag(&self, key: &'static str) -> Result<Option<bool>, ApiError> {
         self.get(key)
             .map(|value| flag_of(key, value).map_err(ApiError::bad))
             .transpose()
     }
 
-    /// A boolean that has to be there.
+    /// Returns a required boolean argument.
     pub(crate) fn needed_flag(&self, key: &'static str) -> Result<bool, ApiError> {
         self.flag(key)?
             .ok_or_else(|| ApiError::bad(format!("Missing mandatory parameter: {key}")))
@@ -187,7 +189,8 @@ pub(crate) fn parse_flag(name: &str, text: &str) -> Result<bool, ApiError> {
     flag_of(name, &Value::String(text.to_owned())).map_err(ApiError::bad)
 }
 
-/// A boolean as clients spell it in bodies: real ones, 0 and 1, and the words. `Err` is Ironic's text.
+/// Parses a boolean in a body: a JSON boolean, 0, 1, or a string such as `yes`. The error is
+/// Ironic's message.
 pub(crate) fn flag_of(name: &str, value: &Value) -> Result<bool, String> {
     let found = match value {
         Value::Bool(flag) => Some(*flag),
@@ -207,7 +210,7 @@ pub(crate) fn flag_of(name: &str, value: &Value) -> Result<bool, String> {
 /// Longest part of a wrong value that an error text repeats.
 const SHOWN_MAX: usize = 255;
 
-/// What a value in a query string cannot hold as it is.
+/// The characters that must be percent-encoded in a query value.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')

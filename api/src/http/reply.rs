@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use std::hash::{DefaultHasher, Hasher as _};
 
-/// What a handler answers when all went well.
+/// A handler's successful response.
 pub(crate) struct Reply {
     status: StatusCode,
     location: Option<HeaderValue>,
@@ -25,11 +25,12 @@ impl Reply {
 
     /// 200 with a small document. Lists of nodes are written by hand instead.
     pub(crate) fn of(value: &impl Serialize) -> Self {
-        // Documents of this crate have string keys only, so writing them cannot fail; an empty object would show it.
+        // This crate's documents have only string keys, so serializing cannot fail; the fallback is
+        // an empty object.
         Self::json(serde_json::to_vec(value).unwrap_or_else(|_| b"{}".to_vec()))
     }
 
-    /// 201 with the new resource and where it lives.
+    /// 201 with the new resource and its location.
     pub(crate) fn created(location: &str, body: Vec<u8>) -> Self {
         Self {
             status: StatusCode::CREATED,
@@ -81,12 +82,12 @@ impl IntoResponse for Reply {
     }
 }
 
-/// Largest body that gets an entity tag: any one object, and short lists. Hashing a list of a thousand nodes would cost as
-/// much as sending it.
+/// Largest body that gets an entity tag: any one object, and short lists. Hashing a list of a
+/// thousand nodes would cost as much as sending it.
 const TAGGED_BYTES_MAX: usize = 64 << 10;
 
-/// The entity tag of a document: a digest of what is sent, so it is the same at every conductor. Weak, as proxies may
-/// compress (RFC 9110 §8.8.3).
+/// The entity tag of a document: a digest of what is sent, so it is the same at every conductor.
+/// Weak, as proxies may compress (RFC 9110 §8.8.3).
 fn etag(status: StatusCode, body: &[u8]) -> Option<HeaderValue> {
     if status != StatusCode::OK || body.len() > TAGGED_BYTES_MAX {
         return None;

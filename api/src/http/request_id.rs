@@ -1,4 +1,5 @@
-//! The id of each request: `req-<uuid>`, in both reply headers, in logs, and on the work that the request starts.
+//! The id of each request: `req-<uuid>`, in two response headers, in logs, and on the work that the
+//! request starts.
 
 use super::ident::draw_uuid;
 use axum::http::{HeaderName, HeaderValue};
@@ -6,10 +7,10 @@ use baton_model::env::Entropy;
 
 /// The header that every reply carries.
 pub(crate) const HEADER: HeaderName = HeaderName::from_static("openstack-request-id");
-/// Its second name.
+/// The same header under its alternative name.
 pub(crate) const HEADER_X: HeaderName = HeaderName::from_static("x-openstack-request-id");
 
-/// A fresh id.
+/// Generates a random request id.
 pub(crate) fn draw(entropy: &dyn Entropy) -> HeaderValue {
     let mut buffer = *b"req-00000000-0000-0000-0000-000000000000";
     if let Some(tail) = buffer.get_mut(4..) {

@@ -1,16 +1,16 @@
-//! What is known about a route before its handler runs: its policy, its gate, and how much of it is there.
+//! Route metadata: policy action, minimum microversion, and level of support.
 
 use super::policy::Action;
 use super::version::Gate;
 use axum::http::Method;
 use std::collections::HashMap;
 
-/// How much of an endpoint is there.
+/// How completely an endpoint implements Ironic's behaviour.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Support {
     /// As Ironic does it.
     Full,
-    /// As Ironic does it, but for what the note says.
+    /// Like Ironic, except as described in the text.
     Partly(&'static str),
     /// Ironic does not have it.
     Own,
@@ -19,15 +19,13 @@ pub(crate) enum Support {
 /// One route.
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
-    /// Its method.
     pub(crate) method: Method,
     /// Its path pattern below `/v1`.
     pub(crate) path: &'static str,
     /// The policy that guards it.
     pub(crate) action: Action,
-    /// The version it came with.
+    /// The microversion that introduced the route.
     pub(crate) gate: Option<Gate>,
-    /// How much of it is there.
     pub(crate) support: Support,
 }
 
@@ -35,7 +33,6 @@ pub(crate) struct Row {
 pub(crate) struct Table(HashMap<&'static str, Vec<Row>>);
 
 impl Table {
-    /// A table of these rows.
     pub(crate) fn new(rows: Vec<Row>) -> Self {
         let mut table = HashMap::<_, Vec<Row>>::new();
         for row in rows {
@@ -46,7 +43,7 @@ impl Table {
 
     /// The row of a matched route.
     pub(crate) fn find(&self, method: &Method, path: &str) -> Option<&Row> {
-        // axum answers HEAD from GET routes; `service` lets it through for discovery only.
+        // axum serves HEAD from GET routes; `service` allows that only for version discovery.
         let method = if *method == Method::HEAD {
             &Method::GET
         } else {

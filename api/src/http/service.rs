@@ -1,5 +1,5 @@
-//! `PublicApi`: one request in, one reply out. Everything that happens before and after routing is here: identity,
-//! version, path forms, reply headers, log and metrics.
+//! `PublicApi`: everything that happens to a request before and after routing: identity, version,
+//! path normalization, response headers, log and metrics.
 
 use super::body::{RequestBody, Unread};
 use super::budget::{Account, Budget};
@@ -52,7 +52,7 @@ struct Inner {
 }
 
 impl PublicApi {
-    /// An API of these routes; `new` has those of the Bare Metal API.
+    /// Builds an API with these routes; `new` uses those of the Bare Metal API.
     pub(crate) fn serving(
         (router, table): (Router, Table),
         options: LiveOptions,
@@ -72,12 +72,13 @@ impl PublicApi {
         }))
     }
 
-    /// Takes over reloaded options. Who may log in and whether links say `https` is set when the API is built.
+    /// Applies reloaded options. The authentication method and the `https` scheme of links are
+    /// fixed when the API is built.
     pub fn set_options(&self, options: ApiOptions) {
         self.0.options.set(options);
     }
 
-    /// Makes the API's counters visible in a registry.
+    /// Registers the API's metrics.
     pub fn register_metrics(&self, registry: &mut Registry) {
         self.0.metrics.register(registry);
     }
@@ -98,7 +99,7 @@ impl PublicApi {
         Ok(identity)
     }
 
-    /// Answers one request. Never fails: what goes wrong is in the reply.
+    /// Handles one request. Errors are returned as responses.
     pub async fn handle<B>(&self, request: Request<B>) -> Response
     where
         B: hyper::body::Body<Data = Bytes> + Send + 'static,
@@ -108,7 +109,7 @@ impl PublicApi {
         let id = request_id::draw(&*self.0.entropy);
         let (parts, body) = request.into_parts();
         let body = Unread(Body::new(body));
-        // Like Ironic's, it has neither a login nor a version.
+        // As in Ironic, the health check needs neither a login nor a version.
         if parts.uri.path() == HEALTHCHECK {
             return self.0.route(parts).await;
         }
@@ -125,7 +126,7 @@ impl PublicApi {
         let mut asked = None;
         let answer = match negotiated {
             Ok(version) => self.0.answer(parts, body, version, &id, &mut asked).await,
-            // Credentials come first, also before a bad version.
+            // An authentication error takes precedence over a version error.
             Err(error) => self
                 .0
                 .auth
@@ -168,9 +169,10 @@ impl PublicApi {
     }
 }
 
-/// Whether the client is python-ironicclient, which fails with a `TypeError` on each error but 413 that carries `Retry-After`
-/// (its `common/apiclient/exceptions.py` hands the value to constructors that do not take it). It tries 409 and 503 again by a
-/// schedule of its own, if it is let.
+/// Whether the client is python-ironicclient, which fails with a `TypeError` on any error but 413
+/// that carries `Retry-After` (its `common/apiclient/exceptions.py` passes the value to
+/// constructors that do not take it). Without the header, it retries 409 and 503 on its own
+/// schedule.
 fn stumbles_over_retry_after(headers: &HeaderMap) -> bool {
     headers
         .get(header::USER_AGENT)
@@ -186,7 +188,7 @@ impl Inner {
         id: &HeaderValue,
         asked: &mut Option<AuditedCall>,
     ) -> Result<Response, ApiError> {
-        // The admin endpoint has let somebody in already.
+        // The admin endpoint may have authenticated the caller already.
         let identity = match parts.extensions.remove::<Identity>() {
             Some(identity) => identity,
             None => self.auth.identify(&parts).await?,
@@ -211,7 +213,7 @@ impl Inner {
         if let Some(uri) = normalise(&parts.uri, version) {
             parts.uri = uri;
         }
-        // axum would answer HEAD from the GET routes; Ironic has it for discovery only.
+        // axum would serve HEAD from the GET routes; Ironic supports it only for version discovery.
         if parts.method == Method::HEAD && !matches!(parts.uri.path(), "/" | "/v1") {
             return Err(ApiError::no_method());
         }
@@ -306,7 +308,8 @@ const fn is_link_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~' | b'/')
 }
 
-/// Whether a `Host` can go into links: a name or address with an optional port, nothing that could break out of them.
+/// Whether a `Host` can go into links: a name or address with an optional port, nothing that could
+/// break out of them.
 fn is_authority(text: &str) -> bool {
     (1..=300).contains(&text.len())
         && text.bytes().all(|byte| {
@@ -314,7 +317,8 @@ fn is_authority(text: &str) -> bool {
         })
 }
 
-/// The one form of a path that routes know: without `/v1`, trailing slash and (below 1.91) `.json`. `None`: as it is.
+/// Normalizes a path for routing: removes `/v1`, a trailing slash and (below 1.91) `.json`. `None`
+/// if unchanged.
 fn normalise(uri: &Uri, version: Version) -> Option<Uri> {
     let original = uri.path();
     let mut path = original;
@@ -330,7 +334,7 @@ fn normalise(uri: &Uri, version: Version) -> Option<Uri> {
     if !version.has(91)
         && let Some(bare) = path.strip_suffix(".json")
     {
-        // The name of a node may end so; its lookup tries both.
+        // A node name may end in `.json`; the node lookup tries both forms.
         let is_node = bare
             .strip_prefix("/nodes/")
             .is_some_and(|name| !name.contains('/') && name != "detail" && name != "validate");

@@ -1,4 +1,4 @@
-//! Microversions: what a client asked for, what it gets, and what a route answers below its gate.
+//! Microversion negotiation, and the response of a route to a version that is too old for it.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use std::sync::LazyLock;
@@ -18,7 +18,7 @@ pub(crate) const HEADER_MAX: HeaderName =
     HeaderName::from_static("x-openstack-ironic-api-maximum-version");
 /// The common header of all services: `OpenStack-API-Version: baremetal 1.72`.
 const HEADER_COMMON: HeaderName = HeaderName::from_static("openstack-api-version");
-/// The service type in it.
+/// The service type in that header.
 const SERVICE: &str = "baremetal";
 
 /// A negotiated version, by its minor; the major is always 1.
@@ -43,7 +43,7 @@ pub(crate) enum VersionError {
 }
 
 impl Version {
-    /// Whether something that came with 1.`since` exists for this client.
+    /// Whether the client's version includes the features of 1.`since`.
     pub(crate) const fn has(self, since: u16) -> bool {
         self.0 >= since
     }
@@ -64,7 +64,8 @@ impl Version {
             .unwrap_or(HeaderValue::from_static("1.1"))
     }
 
-    /// What the request's headers ask for. The common header wins when it names this service.
+    /// Returns the version that the request's headers ask for. The common header takes precedence
+    /// if it names this service.
     pub(crate) fn negotiate(headers: &HeaderMap) -> Result<Self, VersionError> {
         let mut wish: Option<&str> = None;
         for value in headers.get_all(HEADER_COMMON) {
@@ -111,7 +112,7 @@ impl Version {
     }
 }
 
-/// What a route answers to a client that asks with a version below its gate.
+/// The response of a route to a client whose microversion is too old.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Below {
     /// 404 `Not Found`.
@@ -120,16 +121,16 @@ pub(crate) enum Below {
     MissingBecause(&'static str),
     /// 405.
     Refused,
-    /// 406 `Request not acceptable.` with the version that would do.
+    /// 406 `Request not acceptable.` with the minimum required version.
     NotAcceptable,
 }
 
-/// A route exists from a version on.
+/// The minimum microversion of a route.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Gate {
     /// The first minor that has it.
     pub(crate) since: u16,
-    /// The answer below.
+    /// The response for older versions.
     pub(crate) below: Below,
 }
 

@@ -23,11 +23,12 @@ use tokio::time::{sleep, timeout};
 /// Limits of one listener.
 #[derive(Clone, Debug)]
 pub struct ServeOptions {
-    /// Speak TLS with this certificate.
+    /// The certificate for TLS; `None` serves plain HTTP.
     pub tls: Option<Arc<Certificate>>,
     /// Connections served at once; further ones wait in the system's accept queue.
     pub connections_max: usize,
-    /// How long a client may take to send a request's head, so that idle half-open clients do not pile up.
+    /// How long a client may take to send a request's head, so that idle half-open clients do not
+    /// pile up.
     pub header_timeout: Duration,
     /// How long running requests may take to end at shutdown before their connections are cut.
     pub drain: Duration,
@@ -37,7 +38,8 @@ impl Default for ServeOptions {
     fn default() -> Self {
         Self {
             tls: None,
-            // A fleet's worth of compute services and operators; each idle connection costs about 20 KiB.
+            // A fleet's worth of compute services and operators; each idle connection costs about
+            // 20 KiB.
             connections_max: 4096,
             header_timeout: Duration::from_secs(30),
             drain: Duration::from_secs(10),
@@ -51,10 +53,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Largest request head; cookies and tokens of a federated Keystone reach 16 KiB.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
-/// Between the last connection and the end of idle ones, when the process stops: a request that is on its way arrives.
+/// At shutdown, the delay between the last accept and closing idle connections, so that requests in
+/// flight can arrive.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// Serves `answer` on a listener until `shutdown` ends, then lets running requests finish.
+/// Serves requests with `handler` until `shutdown` completes, then lets running requests finish.
 pub async fn serve<F, A, S>(listener: TcpListener, answer: F, options: ServeOptions, shutdown: S)
 where
     F: Fn(Request<Incoming>) -> A + Clone + Send + Sync + 'static,
@@ -123,7 +126,8 @@ where
         });
     }
     drop(listener);
-    // Whoever has just connected gets to say what he wants: an idle connection is closed without a word.
+    // Clients that have just connected get time to send their request: idle connections are closed
+    // without a response.
     sleep(LINGER).await;
     if timeout(options.drain, graceful.shutdown()).await.is_err() {
         tracing::warn!(

@@ -1,4 +1,4 @@
-//! TLS of the listeners: a certificate that is taken over while the process runs when its files are renewed.
+//! TLS of the listeners. The certificate is reloaded at runtime when its files are renewed.
 
 use baton_config::tls::{CertificateError, certificates, private_key};
 use rustls::ServerConfig;
@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-/// How often the files' times are looked at, at the next connection.
+/// Minimum interval between checks of the files' modification times, which happen on new
+/// connections.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// The certificate of a listener.
@@ -33,7 +34,7 @@ impl std::fmt::Debug for Current {
     }
 }
 
-/// When chain and key were changed last.
+/// The modification times of chain and key.
 type Stamp = [SystemTime; 2];
 
 impl Certificate {
@@ -54,7 +55,8 @@ impl Certificate {
         })
     }
 
-    /// An acceptor with the certificate as it is now. Files that cannot be used leave the former one in force.
+    /// Returns an acceptor with the current certificate. If renewed files are unusable, the
+    /// previous certificate stays in use.
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();

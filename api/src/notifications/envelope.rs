@@ -1,4 +1,5 @@
-//! A notification as the messages of oslo.messaging's driver `messagingv2`: one for each topic.
+//! Converts a notification to messages of oslo.messaging's driver `messagingv2`, one for each
+//! topic.
 
 use crate::http::ident::draw_uuid;
 use crate::v1::payloads::payload;
@@ -12,14 +13,14 @@ use serde::Serialize;
 use serde_json::json;
 use std::sync::Arc;
 
-/// What all messages of a conductor have in common.
+/// The data that all messages of a conductor share.
 pub(super) struct Envelope {
     pub(super) host: String,
     pub(super) topics: Vec<String>,
     pub(super) entropy: Arc<dyn Entropy>,
 }
 
-/// The level of a notification, and its word.
+/// Returns the level of a notification and its name.
 pub(super) const fn level(notification: &Notification) -> (NotificationLevel, &'static str) {
     match notification.status {
         Status::Error => (NotificationLevel::Error, "error"),
@@ -50,7 +51,7 @@ impl Envelope {
         self.wrap((service, &event_type), level(notification).1, *at, payload)
     }
 
-    /// The messages of any event of one of Ironic's services.
+    /// Builds one message per topic for an event of an Ironic service.
     pub(super) fn wrap(
         &self,
         (service, event_type): (&str, &str),
@@ -72,7 +73,7 @@ impl Envelope {
             message["_unique_id"] = draw_uuid(&*self.entropy).simple().to_string().into();
             let mut body =
                 json!({"oslo.version": "2.0", "oslo.message": message.to_string()}).to_string();
-            // The backlog is limited by the lengths.
+            // The backlog limit counts lengths, so spare capacity is freed.
             body.shrink_to_fit();
             Message {
                 queue: format!("{topic}.{level}"),

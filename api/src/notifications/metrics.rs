@@ -1,4 +1,5 @@
-//! What became of notifications, for Prometheus and for the log. Each counts once for each topic.
+//! Counters of notifications, for Prometheus and for the log. A notification counts once for each
+//! topic.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -8,18 +9,18 @@ use std::time::Duration;
 /// Least time between two lines about drops, so that an outage does not fill the log.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
 
-/// The numbers of one conductor. Clones share them.
+/// The notification counters of one conductor. Clones share the values.
 #[derive(Clone, Debug, Default)]
 pub struct NotificationMetrics {
     pub(super) sent: Counter,
     pub(super) dropped: Counter,
     pub(super) waiting: Gauge,
-    /// How many of the dropped ones are in the log.
+    /// How many drops have been logged.
     reported: Counter,
 }
 
 impl NotificationMetrics {
-    /// Makes them visible in a registry.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         registry.register(
             "baton_notifications_sent",

@@ -4,10 +4,11 @@
 //! state machine ──▶ inbox: records ──▶ backlog: messages ──▶ broker, one batch at a time
 //! ```
 //!
-//! No stage waits for the next: what does not fit is dropped and counted. Records become messages at once, because the size of a
-//! message is known, and it has no config drive.
+//! No stage waits for the next: what does not fit is dropped and counted. Records become messages
+//! at once, because the size of a message is known, and it has no config drive.
 //!
-//! Sensor readings have a queue of their own. They are sent only while the backlog is empty, and never again: newer ones follow.
+//! Sensor readings have a queue of their own. They are sent only while the backlog is empty, and
+//! never again: newer ones follow.
 
 mod envelope;
 pub(crate) mod metrics;
@@ -33,26 +34,30 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver, UnboundedSender};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// Notifications that are no messages yet: four for each of the 4096 proposals that a conductor can have in progress.
+/// Capacity of the inbox, for notifications not yet converted to messages: four for each of the
+/// 4096 proposals that a conductor can have in flight.
 const INBOX_MAX: usize = 16_384;
 
-/// Messages that share one wait for confirms. As many can arrive twice after a lost connection.
+/// Messages that share one wait for confirms. Up to this many can be delivered twice after a lost
+/// connection.
 const BATCH_MAX: usize = 200;
 
-/// Reads of sensors that wait: 12 s of 10,000 machines a minute, in some 10 MiB.
+/// Capacity of the queue of sensor reads: 12 s of reads at 10,000 machines a minute, about 10 MiB.
 const READINGS_MAX: usize = 2048;
 
-/// Those of one batch, which is the most that another notification waits for.
+/// Sensor reads per batch. Other notifications wait for at most one such batch.
 const READINGS_BATCH_MAX: usize = 32;
 
-/// A message beyond the limit of RabbitMQ (16 MiB by default) would fail its batch for ever. Usual ones have 2 to 5 KiB.
+/// A message beyond the limit of RabbitMQ (16 MiB by default) would fail its batch for ever. Usual
+/// ones have 2 to 5 KiB.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
-/// The pause after a failure doubles between these. A restart of RabbitMQ takes longer than the second one.
+/// Bounds of the exponential backoff after a failure. A restart of RabbitMQ takes longer than the
+/// maximum.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// How long a conductor that stops waits for the broker. A working one needs milliseconds.
+/// How long a stopping conductor waits for the broker. A healthy broker needs milliseconds.
 const FLUSH_LIMIT: Duration = Duration::from_secs(2);
 
 /// The sender of one conductor. It has to be registered with the state machine.
@@ -60,7 +65,7 @@ pub struct Notifications {
     /// `None`: nothing is sent.
     level: Option<NotificationLevel>,
     topics: u64,
-    /// `None` ends the task, after it has sent what came before.
+    /// `None` ends the task, after it has sent all earlier notifications.
     inbox: Sender<Option<Notification>>,
     /// 0: no readings are sent.
     sensor_topics: u64,
@@ -111,13 +116,13 @@ impl Notifications {
         }
     }
 
-    /// Its numbers.
+    /// Returns the sender's counters.
     #[must_use]
     pub fn metrics(&self) -> NotificationMetrics {
         self.metrics.clone()
     }
 
-    /// Sends what is waiting, if the broker takes it soon, and logs what is lost.
+    /// Flushes pending notifications within a short timeout, and logs how many are lost.
     pub async fn stop(&self) {
         let flushed = timeout(FLUSH_LIMIT, async {
             drop(self.inbox.send(None).await);
@@ -170,7 +175,7 @@ impl SensorSink for Notifications {
 struct Backlog {
     envelope: Envelope,
     sensor_envelope: Envelope,
-    /// The bound of the channel of messages, together with the batch that is being sent.
+    /// Remaining byte budget of the message channel, including the batch in flight.
     free_bytes: AtomicUsize,
     metrics: NotificationMetrics,
 }
@@ -224,7 +229,7 @@ impl Backlog {
     ) {
         // An empty batch, so that a wrong login is logged at the start.
         deliver(&mut broker, &[]).await;
-        // After a failure with readings: until when they wait.
+        // After a failure to send readings, the time until which they are paused.
         let mut paused = None;
         loop {
             let (mut batch, mut reads) = (Vec::new(), Vec::new());
@@ -267,7 +272,7 @@ impl Backlog {
     }
 }
 
-/// Repeats a batch until the broker has answered it; how many messages it has rejected.
+/// Retries a batch until the broker responds. Returns the number of rejected messages.
 async fn deliver(broker: &mut impl Broker, batch: &[Message]) -> usize {
     let (mut pause, mut logged) = (PAUSE_MIN, None);
     loop {

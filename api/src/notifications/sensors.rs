@@ -17,7 +17,7 @@ pub(super) struct SensorData {
     pub(super) sensors: Vec<Sensor>,
 }
 
-/// The group of a sensor, its key in there, and its fields.
+/// The group of a sensor, its key in that group, and its fields.
 type Row = (&'static str, String, Value);
 
 impl SensorData {
@@ -51,7 +51,8 @@ impl SensorData {
     }
 }
 
-/// In the words of `ipmitool sdr -v`. Ceilometer names its meter after the group, and its resource after the id.
+/// Formats a sensor like `ipmitool sdr -v`. Ceilometer names its meter after the group, and its
+/// resource after the id.
 fn of_ipmi(sensor: &Sensor, number: u8, sensor_type: u8) -> Option<Row> {
     let group = match sensor_type {
         0x01 => "Temperature",

@@ -1,5 +1,5 @@
-//! The one place where a caller's change of a record gets its author, or is refused because it
-//! names what is reserved for operators.
+//! The only place that records the author of a change, and refuses changes to values that are
+//! reserved for operators.
 
 use crate::cluster::{Change, Cluster, whose};
 use crate::http::call::Call;
@@ -12,7 +12,8 @@ use baton_model::authority::reserved::{Reason, Reserved};
 /// The rule for choosing a UUID by which Nova, Cinder or Neutron find what belongs to a machine.
 pub(crate) const CHOOSE_UUID: Action = "baremetal:reserved:uuid";
 
-/// Notes the caller as the author of what the change sets.
+/// Records the caller as the author of the values that the change sets, and checks the reserved
+/// values.
 pub(super) fn authorize(
     cluster: &Cluster,
     call: &Call,
@@ -28,7 +29,7 @@ pub(super) fn authorize(
         .try_for_each(|one| check_reserved(call, one, &of))
 }
 
-/// Whether a caller who acts for a project may set this.
+/// Checks that a caller who acts for a project may set this reserved value.
 pub(crate) fn check_reserved(call: &Call, one: &Reserved, of: &Belonging) -> Result<(), ApiError> {
     let path = &one.path;
     let (action, what) = match one.reason {

@@ -1,7 +1,8 @@
 //! Showing, creating, patching and deleting one item of any resource.
 //!
-//! A patch is applied to the unmasked values of the fields that it names. What comes out is proposed with the revision that was
-//! read, so a patch is atomic and never lost to another one.
+//! A patch is applied to the unmasked values of the fields that it names. The result is proposed
+//! with the revision that was read, so a patch is atomic and concurrent patches do not overwrite
+//! each other.
 
 use super::authority::authorize;
 use super::field::Field;
@@ -17,7 +18,7 @@ use crate::http::policy::Belonging;
 use crate::http::reply::Reply;
 use serde_json::{Map, Value};
 
-/// `GET` of one.
+/// Handles `GET` of one item.
 pub(crate) async fn show<T: Item>(
     cluster: &Cluster,
     call: &Call,
@@ -49,7 +50,7 @@ pub(crate) fn find<T: Item>(
     T::find(&cluster.state(), &resource.source, call, ident)
 }
 
-/// `DELETE` of one.
+/// Handles `DELETE` of one item.
 pub(crate) async fn delete<T: Editable>(
     cluster: &Cluster,
     call: &Call,
@@ -74,12 +75,12 @@ pub(crate) async fn create<T: Editable>(
     authorize(cluster, call, &mut change)?;
     let what = format!("{} {ident}", resource.word);
     cluster.propose(what, &change).await?;
-    // A client that deletes it at once gets the 404 it asked for.
+    // If the item was deleted in the meantime, the response is 404.
     let item = find(cluster, call, resource, &ident)?;
     Ok(created(call, resource, &item))
 }
 
-/// What the body asks for.
+/// Validates the request body and builds the draft of a new item.
 pub(crate) async fn draft<T: Editable>(
     cluster: &Cluster,
     call: &Call,
@@ -98,7 +99,7 @@ pub(crate) async fn draft<T: Editable>(
     if too_new {
         return Err(ApiError::not_acceptable());
     }
-    // Null is as good as nothing.
+    // Null is treated as absent.
     given.retain(|_, value| !value.is_null());
     if resource.field(OWNER).is_some() {
         own(call, resource, &mut given)?;
@@ -145,7 +146,7 @@ pub(crate) fn created<T: Item>(call: &Call, resource: &'static Resource<T>, item
     Reply::created(&location, document)
 }
 
-/// `PATCH` of one.
+/// Handles `PATCH` of one item.
 pub(crate) async fn update<T: Editable>(
     cluster: &Cluster,
     call: &Call,
@@ -179,10 +180,11 @@ pub(crate) async fn update<T: Editable>(
     Ok(Reply::json(document))
 }
 
-/// The field of what belongs to a project by itself, and not by its node.
+/// The owner field of resources that belong to a project directly, not through their node.
 const OWNER: &str = "owner";
 
-/// What a project makes is its own, and has nothing that only others may set.
+/// Makes a project-scoped caller the owner of a new item, and checks the policy of each guarded
+/// field that the body sets.
 fn own<T: Editable>(
     call: &Call,
     resource: &Resource<T>,
@@ -201,7 +203,7 @@ fn own<T: Editable>(
     })
 }
 
-/// Whether the caller may do this to all nodes that it concerns.
+/// Checks that the caller may perform the action on all nodes that the change affects.
 fn check_nodes<T: Item>(
     cluster: &Cluster,
     call: &Call,
@@ -236,7 +238,7 @@ fn unknown_root<T: Item>(call: &Call, resource: &Resource<T>, path: &str) -> Api
     ))
 }
 
-/// What a patch makes of an item.
+/// Applies a patch to an item and returns the validated draft.
 fn patched<T: Editable>(
     cluster: &Cluster,
     call: &Call,

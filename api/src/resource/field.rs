@@ -1,4 +1,4 @@
-//! A field: one row that says everything about it.
+//! The declaration of one field of a resource.
 
 use super::form::Form;
 use super::item::{Editable, Item};
@@ -9,7 +9,7 @@ use baton_model::mask::{Audience, unmask};
 use serde_json::Value;
 use uuid::Uuid;
 
-/// For whom a document is written.
+/// The context for rendering a document: the client's version, links and permissions.
 #[derive(Clone, Copy)]
 pub(crate) struct Look<'a> {
     /// The client's version.
@@ -18,14 +18,14 @@ pub(crate) struct Look<'a> {
     pub(crate) base: &'a str,
     /// The resource's path below `/v1`.
     pub(crate) path: &'a str,
-    /// What the caller may do. `None` inside baton, where no secret is masked.
+    /// The caller's permissions. `None` for internal use, where no secret is masked.
     pub(crate) access: Option<&'a Access>,
     /// Whether it is an item of a plain list.
     pub(crate) brief: bool,
 }
 
 impl Look<'_> {
-    /// For baton itself: as it is, secrets included.
+    /// For internal use: nothing is masked.
     const PLAIN: Self = Self {
         version: Version(MAX),
         base: "",
@@ -34,7 +34,7 @@ impl Look<'_> {
         brief: false,
     };
 
-    /// The two links to an item, or to what is below it.
+    /// Writes the `self` and `bookmark` links of an item, or of its sub-path `below`.
     pub(crate) fn links<'o>(&self, out: &'o mut Out, ident: &str, below: &str) -> &'o mut Out {
         for (begin, version, rel) in [("[", "/v1/", "self"), (",", "/", "bookmark")] {
             out.raw(begin)
@@ -47,7 +47,7 @@ impl Look<'_> {
         out.raw("]")
     }
 
-    /// The same for an item that is named by its uuid.
+    /// Like `links`, for an item identified by UUID.
     pub(crate) fn uuid_links<'o>(&self, out: &'o mut Out, id: Uuid, below: &str) -> &'o mut Out {
         let mut buffer = Uuid::encode_buffer();
         self.links(out, id.hyphenated().encode_lower(&mut buffer), below)
@@ -57,11 +57,11 @@ impl Look<'_> {
 /// Which documents show a field. `links` are in all of them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Show {
-    /// Full ones, and those that ask for it by `fields=`.
+    /// Full documents, and documents that request the field with `fields=`.
     Asked,
-    /// Full ones only.
+    /// Full documents only.
     Full,
-    /// None: it can only be given.
+    /// No document: the field is input only.
     Never,
 }
 
@@ -72,13 +72,13 @@ type Set<T> = fn(&mut <T as Item>::Draft, Value);
 /// Whether a caller may write the value.
 type IsAuthor<T> = fn(&T, &Access) -> bool;
 
-/// See the module.
+/// One field of a resource: its name, microversion, validation, rendering and storage.
 pub(crate) struct Field<T: Item> {
     /// Its name on the wire.
     pub(crate) name: &'static str,
     /// The first minor version that has it.
     pub(crate) since: u16,
-    /// What values it takes.
+    /// The values that the field accepts.
     pub(crate) form: Form,
     /// Its value when nothing was given, as JSON.
     pub(crate) default: &'static str,
@@ -92,17 +92,18 @@ pub(crate) struct Field<T: Item> {
     pub(crate) patch: bool,
     /// Must be given when an item is created, and cannot be removed.
     pub(crate) required: bool,
-    /// Secrets in it are masked, fewer of them for its authors.
+    /// If set, secrets in the value are masked; fewer are masked for callers who may write the
+    /// field.
     secrets: Option<IsAuthor<T>>,
-    /// `None`: as it is in the record's map.
+    /// `None`: the value is copied from the record's JSON map.
     write: Option<Write<T>>,
-    /// `None`: into the record's map.
+    /// `None`: the value is stored in the record's JSON map.
     set: Option<Set<T>>,
 }
 
 impl<T: Item> Field<T> {
-    /// A field in the record's JSON map: baton keeps it for its users and decides nothing by it. Clients cannot set it unless
-    /// the row goes on to say so.
+    /// Declares a field in the record's JSON map, which baton stores for its users but does not
+    /// interpret. It is read-only unless a builder method such as `settable` follows.
     pub(crate) const fn kept(name: &'static str, since: u16, form: Form) -> Self {
         Self {
             name,
@@ -120,7 +121,7 @@ impl<T: Item> Field<T> {
         }
     }
 
-    /// A field that is written in its own way.
+    /// Declares a field with a custom writer.
     pub(crate) const fn own(name: &'static str, since: u16, write: Write<T>) -> Self {
         Self::kept(name, since, Form::ReadOnly).written(write)
     }
@@ -130,7 +131,7 @@ impl<T: Item> Field<T> {
         self
     }
 
-    /// Where it is stored, if not in the record's map.
+    /// Sets the form and a custom setter, for a field outside the record's map.
     pub(crate) const fn stored(mut self, form: Form, set: Set<T>) -> Self {
         self.form = form;
         self.set = Some(set);
@@ -159,7 +160,7 @@ impl<T: Item> Field<T> {
         self
     }
 
-    /// Both.
+    /// May be given at creation and patched.
     pub(crate) const fn settable(self) -> Self {
         self.create().patch()
     }
@@ -174,12 +175,12 @@ impl<T: Item> Field<T> {
         self
     }
 
-    /// Has secrets, and no caller writes it.
+    /// Masks secrets for all callers.
     pub(crate) const fn masked(self) -> Self {
         self.masked_for(|_, _| false)
     }
 
-    /// Has secrets, and those who may write it see it as an [`Audience::Author`].
+    /// Masks secrets; callers who may write the field see it as an [`Audience::Author`].
     pub(crate) const fn masked_for(mut self, is_author: IsAuthor<T>) -> Self {
         self.secrets = Some(is_author);
         self
@@ -210,7 +211,7 @@ impl<T: Item> Field<T> {
         }
     }
 
-    /// Its value as it is, secrets included.
+    /// Returns the field's unmasked value.
     pub(crate) fn value(&self, item: &T) -> Value {
         let mut out = Out::with_capacity(256);
         self.write(&mut out, item, &Look::PLAIN);
@@ -218,7 +219,7 @@ impl<T: Item> Field<T> {
         serde_json::from_slice(&out.into_bytes()).unwrap_or(Value::Null)
     }
 
-    /// Bytes that sort as its value does: null first, numbers by their size.
+    /// Returns bytes that sort like the field's value: null first, numbers numerically.
     pub(crate) fn sort_key(&self, item: &T) -> Vec<u8> {
         /// More digits than any number has.
         const DIGITS: usize = 20;
@@ -249,7 +250,7 @@ impl<T: Editable> Field<T> {
         }
     }
 
-    /// Whether it is in the record's map.
+    /// Whether the field is stored in the record's JSON map.
     pub(crate) fn is_kept(&self) -> bool {
         self.set.is_none()
     }

@@ -9,16 +9,16 @@ use baton_model::state::ClusterState;
 
 type Test<T> = Box<dyn Fn(&ClusterState, &<T as Item>::Record) -> bool + Send + Sync>;
 
-/// What a list lets through.
+/// The active filters of a list request.
 pub(crate) struct Sieve<T: Item> {
-    /// What it goes through.
+    /// The records to scan.
     pub(crate) source: T::Source,
-    /// The answer, where a filter knows it; nothing else counts then.
+    /// The complete result, if a filter has determined it. All other filters are then ignored.
     pub(crate) only: Option<Vec<T>>,
     tests: Vec<Test<T>>,
 }
 
-/// One given filter.
+/// A filter parameter of a request, with its value.
 pub(crate) struct Asked<'a> {
     pub(crate) state: &'a ClusterState,
     pub(crate) call: &'a Call,
@@ -27,7 +27,7 @@ pub(crate) struct Asked<'a> {
 }
 
 impl<'a> Asked<'a> {
-    /// The items, where the filter takes several.
+    /// Returns the values of a filter that takes a list.
     pub(crate) fn list(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         self.call.query.list(self.key)
     }
@@ -35,10 +35,10 @@ impl<'a> Asked<'a> {
 
 /// A query parameter that filters.
 pub(crate) struct Filter<T: Item> {
-    /// Its name.
+    /// The name of the query parameter.
     pub(crate) key: &'static str,
     since: u16,
-    /// Its value when it is not given; `None`: then it lets everything through.
+    /// The default value. If `None`, an absent filter matches everything.
     otherwise: Option<&'static str>,
     /// At most one of the filters so marked may be given.
     alone: bool,
@@ -72,7 +72,7 @@ impl<T: Item> Filter<T> {
 }
 
 impl<T: Item> Sieve<T> {
-    /// Lets everything through.
+    /// Creates a set without filters, which matches every record.
     pub(crate) const fn all(source: T::Source) -> Self {
         Self {
             source,
@@ -113,7 +113,7 @@ impl<T: Item> Sieve<T> {
         Ok(())
     }
 
-    /// Lets only records through that pass.
+    /// Adds a predicate that records must satisfy.
     pub(crate) fn test<F>(&mut self, test: F)
     where
         F: Fn(&ClusterState, &T::Record) -> bool + Send + Sync + 'static,
@@ -121,7 +121,7 @@ impl<T: Item> Sieve<T> {
         self.tests.push(Box::new(test));
     }
 
-    /// Lets only records through whose text is the one asked for.
+    /// Adds a filter that compares a string field with the parameter.
     pub(crate) fn text(
         &mut self,
         asked: &Asked<'_>,
@@ -132,7 +132,7 @@ impl<T: Item> Sieve<T> {
         Ok(())
     }
 
-    /// Lets only records through whose flag is as asked for.
+    /// Adds a filter that compares a boolean field with the parameter.
     pub(crate) fn flag(
         &mut self,
         asked: &Asked<'_>,
@@ -143,7 +143,7 @@ impl<T: Item> Sieve<T> {
         Ok(())
     }
 
-    /// Whether a record gets through.
+    /// Whether a record matches all filters.
     pub(crate) fn passes(&self, state: &ClusterState, record: &T::Record) -> bool {
         self.tests.iter().all(|test| test(state, record))
     }

@@ -1,4 +1,4 @@
-//! The forms that values of fields have, with the complaints of Ironic's schema checks.
+//! Validation of field values, with the error messages of Ironic's schema checks.
 
 use crate::http::call::Call;
 use crate::http::ident::{is_name, parse_uuid};
@@ -7,13 +7,14 @@ use baton_model::driver::python;
 use baton_model::mask::{Audience, MASK, is_secret_key, mask};
 use serde_json::Value;
 
-/// Most items of a list: traits, candidate nodes, steps. The longest real firmware runs have some forty steps.
+/// Most items of a list: traits, candidate nodes, steps. The longest real firmware runs have some
+/// forty steps.
 const ITEMS_MAX: usize = 1000;
 
 /// Longest part of a wrong value that an error text repeats.
 const SHOWN_MAX: usize = 255;
 
-/// What a value may be.
+/// The type and constraints of a field's value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Form {
     /// Never set by clients.
@@ -28,7 +29,7 @@ pub(crate) enum Form {
     Traits,
     /// A list of texts.
     Texts,
-    /// A boolean, also as a word.
+    /// A boolean, also as a string such as `yes`.
     Flag,
     /// A whole number of at least this.
     Int(i64),
@@ -38,12 +39,13 @@ pub(crate) enum Form {
     Mac,
     /// A uuid.
     Uuid,
-    /// What the resource itself says. It gets the field's name and the value.
+    /// A custom validator, which gets the field's name and the value.
     Own(fn(&Call, &str, &Value) -> Result<Value, String>),
 }
 
 impl Form {
-    /// Checks a value that is not null and brings it into the form that is kept. `Err` completes `Schema error for …: `.
+    /// Validates a non-null value and normalizes it for storage. The error completes
+    /// `Schema error for …: `.
     pub(crate) fn take(self, call: &Call, name: &str, value: &Value) -> Result<Value, String> {
         let text = || text(name, value);
         let fits = |fits: bool, what: &str| {
@@ -94,7 +96,7 @@ impl Form {
     }
 }
 
-/// A name that cannot be taken for a uuid.
+/// Whether the text is a valid name that cannot be mistaken for a UUID.
 pub(crate) fn is_free_name(text: &str) -> bool {
     is_name(text) && parse_uuid(text).is_none()
 }
@@ -106,8 +108,9 @@ pub(crate) fn is_mac(text: &str, separators: &[char]) -> bool {
     parts.len() == 6 && parts.iter().all(pair)
 }
 
-/// First parts of the standard traits' names (os-traits). Ironic checks against that package's full list; baton takes
-/// any well-formed name of these families, so that a new hardware trait needs no new release.
+/// First parts of the standard traits' names (os-traits). Ironic checks against that package's full
+/// list; baton takes any well-formed name of these families, so that a new hardware trait needs no
+/// new release.
 const FAMILIES: [&str; 6] = ["CUSTOM_", "HW_", "STORAGE_", "COMPUTE_", "MISC_", "OWNER_"];
 
 /// Whether a text is a well-formed trait.
@@ -119,14 +122,14 @@ pub(crate) fn is_trait(name: &str) -> bool {
         && name.bytes().all(known)
 }
 
-/// A value that has to be a text.
+/// Returns the value as a string, or a type error.
 pub(crate) fn text<'a>(name: &str, value: &'a Value) -> Result<&'a str, String> {
     value
         .as_str()
         .ok_or_else(|| wrong_type(name, value, "'string'"))
 }
 
-/// A value that has to be a list of such items.
+/// Validates that the value is a list whose items pass `check`.
 pub(crate) fn list(
     name: &str,
     value: &Value,
@@ -142,13 +145,13 @@ pub(crate) fn list(
     Ok(value.clone())
 }
 
-/// The complaint about a key that nothing has.
+/// Returns the error message for an unknown key.
 pub(crate) fn unexpected_key(key: &str) -> String {
     let key: String = key.chars().take(SHOWN_MAX).collect();
     format!("Additional properties are not allowed ('{key}' was unexpected)")
 }
 
-/// The complaint about a value of the wrong type.
+/// Returns the error message for a value of the wrong type.
 pub(crate) fn wrong_type(name: &str, value: &Value, types: &str) -> String {
     let shown = if is_secret_key(name) {
         MASK.to_owned()
@@ -158,7 +161,7 @@ pub(crate) fn wrong_type(name: &str, value: &Value, types: &str) -> String {
     format!("{shown} is not of type {types}")
 }
 
-/// A wrong value in an error text: cut, and without anything that may be secret.
+/// Renders an invalid value for an error message: truncated, and with secrets masked.
 pub(crate) fn show(value: &Value) -> String {
     let mut shown = value.clone();
     mask(&mut shown, Audience::Reader);

@@ -1,4 +1,4 @@
-//! What the framework needs to know about nodes, conductors and objects.
+//! The traits that connect nodes, conductors and objects to the generic resource code.
 
 use crate::cluster::{Change, Cluster};
 use crate::http::call::Call;
@@ -8,13 +8,13 @@ use crate::http::policy::{Access, Action, Belonging};
 use baton_model::state::ClusterState;
 use serde_json::Value;
 
-/// Something that clients see: a record of the replicated state, with what the rest of the state says about it.
+/// An item of an API resource: a replicated record, plus data derived from the rest of the state.
 pub(crate) trait Item: Sized + Send + Sync + 'static {
-    /// The record.
+    /// The type of the replicated record.
     type Record: Send + Sync;
-    /// What a list goes through: all of a kind, or what an index finds.
+    /// Selects the records that a list scans: all of a kind, or those in an index.
     type Source: Clone + Send + Sync;
-    /// A new or changed one on its way to a proposal.
+    /// A new or changed item before it is proposed.
     type Draft: Send + Sync;
 
     /// Whether a list's marker has to be a uuid.
@@ -38,29 +38,29 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
         ident: &str,
     ) -> Result<Self, ApiError>;
 
-    /// Its place in creation order.
+    /// Returns the item's position in creation order.
     fn serial(&self) -> u64;
 
-    /// What names it in paths and markers, and never changes.
+    /// Returns the immutable identifier used in paths and markers.
     fn ident(&self) -> String;
 
     /// The JSON text of a field that is kept in the record's map.
     fn kept(&self, name: &str) -> Option<&str>;
 
-    /// Whose a record is.
+    /// Returns the ownership of a record, for policy checks.
     fn whose(_: &ClusterState, _: &Self::Record) -> Belonging {
         Belonging::nobodys()
     }
 
-    /// Its record.
     fn record(&self) -> &Self::Record;
 
-    /// Adds what only a running conductor knows, when this one item is shown.
+    /// Adds live data from the node's conductor. Called only when a single item is shown.
     fn complete(&mut self, _: &Cluster, _: &Call) -> impl Future<Output = ()> + Send {
         async {}
     }
 
-    /// What a caller with this access gets in place of a field; `None`: the field.
+    /// Returns the JSON to show instead of a field that this caller may not see; `None` if the
+    /// field is visible.
     fn withheld(&self, _field: &str, _: &Access) -> Option<&'static str> {
         None
     }
@@ -68,23 +68,23 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
 
 /// An item that clients create, patch and delete.
 pub(crate) trait Editable: Item {
-    /// A new one with its defaults.
+    /// Returns the draft of a new item, with defaults.
     fn blank(cluster: &Cluster, source: &Self::Source) -> Self::Draft;
 
-    /// This one, to be changed.
+    /// Returns a draft for changing this item.
     fn draft(&self) -> Self::Draft;
 
     /// Puts a value into the record's map; null removes it.
     fn keep(draft: &mut Self::Draft, name: &'static str, value: Value);
 
-    /// What creates the draft, and its ident.
+    /// Returns the new item's identifier and the change that creates it.
     fn create(
         cluster: &Cluster,
         call: &Call,
         draft: Self::Draft,
     ) -> Result<(String, Change), ApiError>;
 
-    /// What makes the draft of this one; `None` if they are the same.
+    /// Returns the change that turns this item into the draft; `None` if they are equal.
     fn replace(
         &self,
         cluster: &Cluster,
@@ -92,7 +92,7 @@ pub(crate) trait Editable: Item {
         draft: Self::Draft,
     ) -> Result<Option<Change>, ApiError>;
 
-    /// Takes what `patch` has stored to the services that have a copy of it.
+    /// Propagates a committed patch to the external services that hold a copy of the item.
     fn publish(
         &self,
         _: &Cluster,
@@ -102,11 +102,11 @@ pub(crate) trait Editable: Item {
         async { Ok(()) }
     }
 
-    /// The action that somebody has to be allowed who patches this field, besides that of the request.
+    /// Returns the additional policy action that is required to set this field.
     fn guard(_: &Self::Source, _field: &str) -> Option<Action> {
         None
     }
 
-    /// What deletes this one.
+    /// Returns the change that deletes this item.
     fn delete(&self, cluster: &Cluster) -> Change;
 }

@@ -1,7 +1,7 @@
 //! Lists: filters, sorting, pages.
 //!
-//! The state is read in chunks, so that a scan of a large fleet never holds up the state machine. A page is therefore no snapshot
-//! of one instant, as it is none in Ironic.
+//! The state is read in chunks, so that a scan of a large fleet never blocks the state machine. As
+//! in Ironic, a page is therefore not a consistent snapshot.
 
 use super::field::Field;
 use super::filter::Sieve;
@@ -18,10 +18,11 @@ use crate::http::reply::Reply;
 use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
 
-/// Records looked at while the state is locked once. At some 50 ns each a chunk takes 0.1 ms, less than one fsync.
+/// Records visited per acquisition of the state lock. At about 50 ns each, a chunk takes 0.1 ms,
+/// less than one fsync.
 const CHUNK: usize = 2048;
 
-/// Goes through records in creation order, a chunk at a time, until `visit` has seen enough and says false.
+/// Visits records in creation order, one chunk at a time, until `visit` returns `false`.
 pub(crate) fn scan<T: Item>(
     cluster: &Cluster,
     source: &T::Source,
@@ -44,7 +45,8 @@ pub(crate) fn scan<T: Item>(
     }
 }
 
-/// Answers a list. `sieve` has what the path says about the items; a path that ends in `/detail` asks for all of their fields.
+/// Handles a list request. `filters` has the filters that the path implies. A path that ends in
+/// `/detail` returns all fields.
 pub(crate) async fn list<T: Item>(
     cluster: &Cluster,
     call: &Call,
@@ -124,7 +126,7 @@ fn marked<T: Item>(
     T::find(state, &resource.source, call, marker)
 }
 
-/// The first items in creation order that get through and that the caller may see.
+/// Returns the first items in creation order that match the filters and are visible to the caller.
 fn matching<T: Item>(
     cluster: &Cluster,
     call: &Call,
@@ -133,7 +135,8 @@ fn matching<T: Item>(
     limit: usize,
 ) -> Vec<T> {
     let mut items = Vec::new();
-    // A fleet belongs to few projects, and to look one up takes less time than its rule.
+    // Caches visibility by ownership: a fleet belongs to few projects, and a lookup is faster than
+    // evaluating the rule.
     let mut known = BTreeMap::new();
     let mut sees = |of: Belonging| {
         let judge = |of: &Belonging| call.access.sees(|| of.clone());
@@ -158,7 +161,7 @@ fn sorted<T: Item>(
     marker: Option<&T>,
 ) -> Vec<T> {
     let key = |item: &T| {
-        // Their order must not tell what is withheld.
+        // The sort order must not reveal hidden values.
         let is_hidden = |field: &Field<T>| {
             call.access.is_kept_from_fields() && item.withheld(field.name, &call.access).is_some()
         };

@@ -1,11 +1,13 @@
-//! One language for everything that clients list, show, create and patch.
+//! A generic framework for all resources that clients list, show, create and patch.
 //!
-//! A [`table::Resource`] is a table of [`field::Field`]s and a few facts. One row says all about a field: its name, the
-//! microversion that it came with, what values it takes, who may set it, how it is written, how it is stored. What nodes,
-//! conductors and the other objects do differently is in [`item::Item`] and [`item::Editable`]; documents, lists, creation and
-//! PATCH are written once over them.
+//! A [`table::Resource`] is a table of [`field::Field`]s plus some metadata. One row declares a
+//! field completely: its name, the microversion that introduced it, its valid values, who may set
+//! it, and how it is rendered and stored. The differences between nodes, conductors and other
+//! objects are in [`item::Item`] and [`item::Editable`]; documents, lists, creation and PATCH are
+//! implemented once on top of these traits.
 //!
-//! What two items may not share and when they may change is decided by the model, where the whole state is seen.
+//! Uniqueness constraints, and when an item may change, are enforced by the model, which sees the
+//! whole state.
 
 pub(crate) mod authority;
 pub(crate) mod edit;

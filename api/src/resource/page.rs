@@ -1,4 +1,5 @@
-//! Pages of lists: `limit`, `marker`, `sort_dir`, and the `next` link that keeps every other parameter.
+//! Pages of lists: `limit`, `marker`, `sort_dir`, and the `next` link that keeps every other
+//! parameter.
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -7,8 +8,8 @@ use crate::http::query::encode_into;
 /// Query parameters of every list.
 pub(crate) const PARAMETERS: [&str; 4] = ["limit", "marker", "sort_key", "sort_dir"];
 
-/// A page ends with the item that makes it larger than this. A thousand usual nodes in full have
-/// a third of it, but users can put up to 1 MiB into each.
+/// A page ends with the item that makes it larger than this. A thousand typical nodes in full take
+/// a third of it, but users can put up to 1 MiB into each node.
 const BYTES_MAX: usize = 16 << 20;
 
 /// The wanted page.
@@ -16,14 +17,14 @@ const BYTES_MAX: usize = 16 << 20;
 pub(crate) struct Page {
     /// At most this many items.
     pub(crate) limit: usize,
-    /// After this one.
+    /// The page starts after the item with this identifier.
     pub(crate) marker: Option<String>,
-    /// Backwards.
+    /// Whether the sort order is descending.
     pub(crate) descending: bool,
 }
 
 impl Page {
-    /// Reads the parameters. `ceiling` is the default and the most.
+    /// Reads the parameters. `ceiling` is the default and the maximum limit.
     pub(crate) fn read(call: &Call, ceiling: usize) -> Result<Self, ApiError> {
         let limit = match call.query.get("limit") {
             None => ceiling,
@@ -54,8 +55,8 @@ impl Page {
         })
     }
 
-    /// Whether it ends after so many items and bytes. As in Ironic, even the last full page has a
-    /// link to the next one.
+    /// Whether the page is full with this many items and bytes. As in Ironic, a full page links to
+    /// a next page even if it is the last.
     pub(crate) const fn is_full(&self, items: usize, bytes: usize) -> bool {
         items == self.limit || bytes > BYTES_MAX
     }

@@ -1,4 +1,4 @@
-//! Which fields go into a document, and the document.
+//! Selection of fields, and rendering of documents with these fields.
 
 use super::field::{Field, Look, Show};
 use super::item::Item;
@@ -8,7 +8,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::out::Out;
 
-/// Room for one item.
+/// Initial buffer capacity per item.
 const ITEM_BYTES: usize = 512;
 
 /// The fields of a document.
@@ -19,7 +19,7 @@ pub(crate) struct Selection<T: Item> {
 }
 
 impl<T: Item> Selection<T> {
-    /// Everything that the client's version has.
+    /// Selects all fields of the client's version.
     pub(crate) fn full(call: &Call, resource: &'static Resource<T>) -> Self {
         let shown = |field: &&Field<T>| call.version.has(field.since) && field.show != Show::Never;
         Self {
@@ -29,14 +29,14 @@ impl<T: Item> Selection<T> {
         }
     }
 
-    /// These, as far as the client's version has them.
+    /// Selects the named fields that exist in the client's version.
     pub(crate) fn only(call: &Call, resource: &'static Resource<T>, names: &[&str]) -> Self {
         let mut what = Self::full(call, resource);
         what.fields.retain(|field| names.contains(&field.name));
         what
     }
 
-    /// What `fields=` names; `None` if it is not there.
+    /// Selects the fields in `fields=`; `None` if that parameter is absent.
     pub(crate) fn asked(
         call: &Call,
         resource: &'static Resource<T>,
@@ -81,14 +81,15 @@ impl<T: Item> Selection<T> {
         }))
     }
 
-    /// What a `GET` of one item shows.
+    /// Selects the fields for a `GET` of one item.
     pub(crate) fn of_one(call: &Call, resource: &'static Resource<T>) -> Result<Self, ApiError> {
         call.query.only(&["fields"])?;
         let asked = Self::asked(call, resource)?;
         Ok(asked.unwrap_or_else(|| Self::full(call, resource)))
     }
 
-    /// What a list shows that is not in full by its path: the fields asked for, all of them, or a summary.
+    /// Selects the fields for a list path without `/detail`: the requested fields, all fields, or
+    /// the summary.
     pub(crate) fn of_list(call: &Call, resource: &'static Resource<T>) -> Result<Self, ApiError> {
         let detail = match call.query.get("detail") {
             Some(text) if resource.detail == Detail::Gated && !call.version.has(43) => {
@@ -113,7 +114,7 @@ impl<T: Item> Selection<T> {
         }
     }
 
-    /// One item.
+    /// Renders one item.
     pub(crate) fn document(&self, call: &Call, item: &T) -> Vec<u8> {
         let mut out = Out::with_capacity(8 * ITEM_BYTES);
         self.write(&mut out, call, item);

@@ -1,4 +1,4 @@
-//! A resource: its table of fields, and a few facts.
+//! The declaration of a resource: its table of fields and its metadata.
 
 use super::field::Field;
 use super::filter::{Filter, Sieve};
@@ -13,11 +13,11 @@ use serde_json::{Map, Value};
 /// What the `detail` parameter means to a list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Detail {
-    /// It came with 1.43.
+    /// The parameter was introduced with 1.43.
     Gated,
-    /// It was always there.
+    /// The parameter exists in all versions.
     Always,
-    /// There is none: items carry everything.
+    /// There is no such parameter: list items always have all fields.
     Whole,
 }
 
@@ -30,7 +30,8 @@ pub(crate) struct Actions {
     pub(crate) delete: Action,
 }
 
-/// [`Actions`] by the resource's word in Ironic's policy names and the last part of its list's.
+/// Builds [`Actions`] from the resource's name in Ironic's policy names and the suffix of its list
+/// action.
 macro_rules! actions {
     ($word:literal, $list:literal) => {
         $crate::resource::table::Actions {
@@ -44,17 +45,17 @@ macro_rules! actions {
 }
 pub(crate) use actions;
 
-/// What a client wants of an item, before its values are checked one by one.
+/// A requested creation or patch of an item, before its values are validated individually.
 pub(crate) struct Wish<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) call: &'a Call,
-    /// The patch that asks for it; `None` for a new item.
+    /// The patch; `None` for a new item.
     pub(crate) patch: Option<&'a Patch>,
-    /// The fields in question as they are, secrets included; none for a new item.
+    /// The current unmasked values of the affected fields; empty for a new item.
     pub(crate) before: Map<String, Value>,
     /// The stored value of any field, also of one that the patch does not name.
     pub(crate) stored: &'a dyn Fn(&str) -> Option<Value>,
-    /// The fields in question as they are to be.
+    /// The requested values of the affected fields.
     pub(crate) after: Map<String, Value>,
 }
 
@@ -64,13 +65,13 @@ pub(crate) struct Resource<T: Item> {
     pub(crate) path: &'static str,
     /// The key of the list in its document.
     pub(crate) key: &'static str,
-    /// The word in `Schema error for …`.
+    /// The resource's name in messages such as `Schema error for …`.
     pub(crate) word: &'static str,
-    /// What its list goes through.
+    /// The records that its list scans.
     pub(crate) source: T::Source,
     /// Its fields, in the order of the documentation.
     pub(crate) fields: &'static [Field<T>],
-    /// The fields of a plain list's items; none: all.
+    /// The fields of a plain list's items; empty means all.
     pub(crate) summary: &'static [&'static str],
     /// What `detail` means.
     pub(crate) detail: Detail,
@@ -78,13 +79,13 @@ pub(crate) struct Resource<T: Item> {
     pub(crate) filters: &'static [Filter<T>],
     /// Query parameters of its PATCH.
     pub(crate) parameters: &'static [&'static str],
-    /// Rules over several fields of a wish, which may also complete it.
+    /// Validates rules that span several fields, and may also fill in values.
     pub(crate) check: fn(&mut Wish<'_>) -> Result<(), ApiError>,
     /// Its policies.
     pub(crate) actions: Actions,
 }
 
-/// No rules.
+/// A `check` function that accepts every edit.
 pub(crate) fn anything(_: &mut Wish<'_>) -> Result<(), ApiError> {
     Ok(())
 }
@@ -95,12 +96,13 @@ impl<T: Item> Resource<T> {
         self.fields.iter().find(|field| field.name == name)
     }
 
-    /// What a list of everything lets through.
+    /// Returns a filter set that matches all items.
     pub(crate) fn all(&self) -> Sieve<T> {
         Sieve::all(self.source.clone())
     }
 
-    /// 400 for a value that does not fit. Some complaints are whole sentences of Ironic.
+    /// Returns 400 for an invalid value. Messages that are already complete sentences of Ironic get
+    /// no prefix.
     pub(crate) fn schema(&self, text: &str) -> ApiError {
         if text.starts_with("Expected ") || text.starts_with("Schema error") {
             return ApiError::bad(text.to_owned());

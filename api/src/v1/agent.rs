@@ -1,7 +1,8 @@
-//! The calls of the deploy agent, which runs in a machine while it is deployed, cleaned or serviced (Ironic
-//! `api/controllers/v1/ramdisk.py`).
+//! The endpoints for the deploy agent, which runs in a machine while it is deployed, cleaned or
+//! serviced (Ironic `api/controllers/v1/ramdisk.py`).
 //!
-//! They are public: an agent proves itself with the token of its boot. So nobody learns here which nodes there are.
+//! They need no login: an agent authenticates with the token of its current boot. So they must not
+//! reveal which nodes exist.
 
 use super::nodes::node::{Node, unknown_machine};
 use crate::cluster::{Change, Cluster, Handle, edited};
@@ -31,15 +32,16 @@ use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-/// Addresses that one machine may name.
+/// Maximum number of MAC addresses in a lookup.
 const MACS_MAX: usize = 64;
 
-/// The version from which on agents have tokens.
+/// The microversion that introduced agent tokens.
 const TOKENS: u16 = 62;
 
-/// The keys of `properties`, `instance_info` and `driver_internal_info` that a lookup returns. Anybody can ask, and the agent gets
-/// the whole node with each command. But it looks the node up again before it writes an image, and then chooses the disk and its
-/// partition table by these (`hardware.py`, `get_os_install_device`; `utils.py`, `get_node_boot_mode`).
+/// The keys of `properties`, `instance_info` and `driver_internal_info` that a lookup returns.
+/// Lookups are unauthenticated, and the agent gets the whole node with each command anyway. But it
+/// repeats the lookup before it writes an image, and chooses the disk and its partition table by
+/// these keys (`hardware.py`, `get_os_install_device`; `utils.py`, `get_node_boot_mode`).
 const LOOKUP_KEYS: [&str; 4] = [
     "root_device",
     "skip_block_devices",
@@ -59,7 +61,8 @@ fn nobody() -> ApiError {
     ApiError::not_found("Resource could not be found.")
 }
 
-/// `GET /v1/lookup`: the agent learns which node its machine is, and its token, once.
+/// `GET /v1/lookup`: returns the node of the agent's machine. Only the first lookup gets the agent
+/// token.
 pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&["addresses", "node_uuid"])?;
     let macs: Vec<String> = call
@@ -81,7 +84,7 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
         .and_then(|ramdisk| ramdisk.token_to_give(&node).map(str::to_owned))
         .filter(|_| call.version.has(TOKENS) && origin.may_be_agent(&cluster));
     if token.is_some() {
-        // Whoever asks second gets none, at whatever conductor.
+        // Committing this ensures that a second lookup gets no token, on any conductor.
         let id = node.id;
         cluster
             .change(format!("node {id}"), || {
@@ -92,7 +95,7 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
             })
             .await?;
     }
-    // Without `agent_containers`, which would replace what the ramdisk says about containers.
+    // Omits `agent_containers`, which would override the ramdisk's own container settings.
     let mut config = json!({
         "metrics": {
             "backend": "noop", "prepend_host": false, "prepend_uuid": false, "prepend_host_reverse": true,
@@ -124,7 +127,8 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
     })))
 }
 
-/// The node of this uuid, or the one that owns ports with these addresses, if an agent may run in its machine now.
+/// The node of this uuid, or the one that owns ports with these addresses, if an agent may run in
+/// its machine now.
 fn find(cluster: &Cluster, uuid: Option<&str>, macs: &[String]) -> Option<Arc<NodeRecord>> {
     let state = cluster.state();
     let id = match uuid {
@@ -135,7 +139,7 @@ fn find(cluster: &Cluster, uuid: Option<&str>, macs: &[String]) -> Option<Arc<No
                 .filter_map(|mac| state.objects().by_address(Kind::Port, mac));
             let mut nodes: Vec<NodeId> = ports.filter_map(|port| port.node).collect();
             nodes.dedup();
-            // Cards of several nodes in one machine: nobody can say which it is.
+            // Addresses of several nodes are ambiguous.
             let [node] = nodes[..] else { return None };
             node
         }
@@ -145,7 +149,7 @@ fn find(cluster: &Cluster, uuid: Option<&str>, macs: &[String]) -> Option<Arc<No
     may.then(|| Arc::clone(node))
 }
 
-/// `POST /v1/heartbeat/{node}`: the agent is there, or has finished something.
+/// `POST /v1/heartbeat/{node}`: the agent reports that it is alive or has finished a command.
 pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&[
         "callback_url",
@@ -158,7 +162,7 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
     cluster.fresh().await?;
     let named =
         parse_uuid(call.segment(0)).and_then(|id| cluster.state().node(NodeId(id)).cloned());
-    // Also while nothing is done in the machine: see `fast_track`.
+    // Heartbeats are also accepted while no work is running: see `fast_track`.
     let node = named
         .filter(|node| Ramdisk::of(node).is_some())
         .ok_or_else(nobody)?;
@@ -189,8 +193,9 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
     Ok(Reply::accepted(None))
 }
 
-/// `POST /v1/continue_inspection`: an agent sends the data of its collectors, and asks which node its machine is, since that may have
-/// no ports yet. The inventory of a node is not taken from here: it is read from the agent once that has shown its token.
+/// `POST /v1/continue_inspection`: an agent sends the data of its collectors, and gets the UUID of
+/// its node, which may have no ports yet. The inventory of an existing node is not taken from this
+/// request: it is read from the agent after that has authenticated with its token.
 pub(crate) async fn continue_inspection(
     cluster: Handle,
     origin: Origin,
@@ -222,7 +227,8 @@ pub(crate) async fn continue_inspection(
     Ok(Reply::of(&json!({ "uuid": id })))
 }
 
-/// The one node that waits for the inspection of the machine with this BMC, if no port tells which it is.
+/// Finds the only node under inspection that has this machine's BMC, if no port identifies the
+/// machine.
 fn unmanaged(cluster: &Cluster, found: &Inventory) -> Option<Arc<NodeRecord>> {
     if !cluster.options().inspection.allows_unmanaged || has_port(cluster, found) {
         return None;
@@ -242,7 +248,7 @@ fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
 
 async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Result<(), ApiError> {
     let collected = report::kept(collected(&call.body));
-    // During an upgrade, inspections go on without it.
+    // During an upgrade, inspections continue without the report.
     let is_taken = {
         let state = cluster.state();
         state.level() >= 2 && report::after(&state, node, &collected).is_some()
@@ -257,7 +263,7 @@ async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Resul
     cluster.propose(format!("node {}", node.id), &change).await
 }
 
-/// The parts of what an agent sends, not parsed yet.
+/// Splits the agent's JSON body into its unparsed top-level members.
 fn parts(body: &[u8]) -> Result<impl Iterator<Item = (String, &str)>, ApiError> {
     let invalid = |error: &dyn std::fmt::Display| {
         ApiError::bad(format!("The request body is not valid JSON: {error}"))
@@ -267,7 +273,7 @@ fn parts(body: &[u8]) -> Result<impl Iterator<Item = (String, &str)>, ApiError> 
     Ok(members(text))
 }
 
-/// Those besides inventory and logs; `None` if they are malformed or too large to be read.
+/// Parses the members other than `inventory` and `logs`; `None` if they are malformed or too large.
 fn collected(body: &[u8]) -> Option<Map<String, Value>> {
     let mut room = BODY_BYTES_MAX;
     parts(body)
@@ -280,7 +286,7 @@ fn collected(body: &[u8]) -> Option<Map<String, Value>> {
         .collect()
 }
 
-/// What an agent has found.
+/// Parses the inventory in the request body.
 fn inventory(call: &Call) -> Result<Option<Inventory>, ApiError> {
     let Some((_, found)) = parts(&call.body)?.find(|(name, _)| name == "inventory") else {
         return Ok(None);
@@ -292,15 +298,15 @@ fn inventory(call: &Call) -> Result<Option<Inventory>, ApiError> {
     Ok(Inventory::from_agent(&parse_json(found.as_bytes())?))
 }
 
-/// Nodes in `enroll` above which no machine gets a new one: everybody can ask for that. More than some racks of new machines at a
-/// time are rare.
+/// Discovery stops at this many nodes in `enroll`, because it is unauthenticated. More than a few
+/// racks of new machines at a time are rare.
 const ENROLLING_MAX: u64 = 500;
 
-/// Largest inventory of a machine without a node. All conductors keep it, and as much `plugin_data`, so strangers can take
-/// 256 MiB of their memory with them.
+/// Largest inventory of a machine without a node. All conductors store it and as much
+/// `plugin_data`, so unauthenticated callers can use up to 256 MiB of their memory.
 const DISCOVERED_BYTES_MAX: usize = 256 << 10;
 
-/// Makes a node for a machine that has none, if that is wanted.
+/// Creates a node for an unknown machine, if auto-discovery is enabled.
 async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<NodeId, ApiError> {
     let driver = cluster.options().discovery_driver.clone();
     let driver = driver.ok_or_else(nobody)?;
@@ -359,7 +365,7 @@ fn with_bmc(cluster: &Cluster, found: &Inventory, wanted: fn(&NodeRecord) -> boo
     let text = bmc.to_string();
     let mut known = Vec::new();
     scan::<Node>(cluster, &(), None, |_, _, node| {
-        // To look for the text is much faster than to read all fields.
+        // The substring search is a fast pre-check before parsing `driver_info`.
         let is_it = wanted(node)
             && node.driver_info.as_str().contains(&text)
             && bmc_target(node).is_ok_and(|target| target.ip() == Some(bmc));

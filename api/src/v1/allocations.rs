@@ -1,4 +1,5 @@
-//! `/v1/allocations`: claims for nodes, the search for nodes that fit, and the routes that reach an allocation through its node.
+//! `/v1/allocations`: claims for nodes, the search for nodes that fit, and the routes that reach an
+//! allocation through its node.
 
 use super::nodes::node::Node;
 use super::object::{
@@ -54,7 +55,7 @@ pub(crate) static ALLOCATIONS: Resource<Thing> = Resource {
     summary: &[],
     detail: Detail::Whole,
     filters: &[
-        // An unknown node is as wrong here as in a body.
+        // An unknown node gives 400 here, as it does in a body.
         Filter::new("node", 1, |sieve, asked| {
             sieve.source.node = Some(known(asked.state, asked.call, asked.value)?);
             Ok(())
@@ -73,14 +74,14 @@ const fn at_creation(name: &'static str, since: u16, form: Form) -> Row {
     Row::kept(name, since, form).create()
 }
 
-/// The node of an ident in a body.
+/// Resolves a node's name or UUID; an unknown node gives 400.
 fn known(state: &ClusterState, call: &Call, ident: &str) -> Result<NodeId, ApiError> {
     find_node(state, call, ident)
         .map(|node| node.id)
         .map_err(|error| ApiError::bad(error.text))
 }
 
-/// Names of candidates become uuids.
+/// Replaces the names of candidate nodes with UUIDs.
 fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     let Some(Value::Array(candidates)) = wish.after.get_mut("candidate_nodes") else {
         return Ok(());
@@ -101,7 +102,8 @@ fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     Err(ApiError::bad(format!("Nodes cannot be found: {unknown}")))
 }
 
-/// The node of an instance that gets its allocation afterwards (Ironic `conductor/allocations.py`, `_do_backfill_allocation`).
+/// Validates and returns the node for a backfilled allocation (Ironic `conductor/allocations.py`,
+/// `_do_backfill_allocation`).
 fn backfilled(
     cluster: &Cluster,
     call: &Call,
@@ -127,15 +129,15 @@ fn backfilled(
             )));
         }
     }
-    // The allocation of an instance has its uuid.
+    // A backfilled allocation defaults to the UUID of the instance.
     if let (Some(instance), true) = (node.instance_uuid, call.json()?["uuid"].is_null()) {
         draft.object.id = instance;
     }
     Ok(id)
 }
 
-/// `POST /v1/allocations`. The answer shows the allocation undecided, as Ironic's does; the next read shows what it got. What is
-/// made for an instance that is there has its node at once.
+/// `POST /v1/allocations`. As in Ironic, the response shows the allocation as `allocating`, and the
+/// next read shows the result. A backfilled allocation shows its node immediately.
 pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let mut draft = draft(&cluster, &call, &ALLOCATIONS).await?;
     let node = draft.body.remove("node");
@@ -157,7 +159,7 @@ pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let object = draft.finish();
     cluster
         .change(format!("allocation {}", object.id), || {
-            // Each time others took all that was found, it is searched again.
+            // The search is repeated if other allocations took all of the found nodes.
             let (choices, failure) = match backfill {
                 Some(_) => (Vec::new(), Box::from("")),
                 None => search(&cluster, &call, &object, &wish),
@@ -184,7 +186,7 @@ pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     Ok(created(&call, &ALLOCATIONS, &made))
 }
 
-/// Nodes that fit, in a drawn order, and why there are none.
+/// Returns matching nodes in random order, and the error message to use if none can be allocated.
 fn search(
     cluster: &Cluster,
     call: &Call,

@@ -9,7 +9,7 @@ use baton_model::state::ConductorStatus;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Interface fields of a driver, with the version each came with; the others came with 1.30.
+/// Returns the microversion that introduced a driver's fields for this interface.
 const fn since(slot: Slot) -> u16 {
     match slot {
         Slot::Bios => 40,
@@ -249,7 +249,8 @@ pub(crate) async fn vendor_methods(cluster: Handle, call: Call) -> Result<Reply,
     Ok(Reply::of(&Map::new()))
 }
 
-/// A call of a driver's own method, which is named by the path or by `?method=`. No hardware type has one.
+/// Handles a driver's vendor passthru call, named by the path or by `?method=`. It always fails,
+/// because no hardware type has such methods.
 pub(crate) async fn vendor(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     cluster.fresh().await?;
     hardware_type(&cluster, &call)?;

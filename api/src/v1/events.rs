@@ -1,5 +1,6 @@
-//! `/v1/events`: what the network service tells of its ports. It goes into the timeline of the node, and work that waits for a switch
-//! looks at once. Nothing depends on it: that work asks Neutron itself.
+//! `/v1/events`: Neutron's port events. They are added to the node's timeline, and make work that
+//! waits for a switch port poll immediately. They are only hints: that work reads the state from
+//! Neutron itself.
 
 use crate::cluster::Handle;
 use crate::http::call::Call;
@@ -17,10 +18,11 @@ const EVENTS: [&str; 3] = [
     "network.delete_port",
 ];
 
-/// The states of a port in Neutron, and what it says of one that is gone.
+/// The states of a port in Neutron, and the status of a deleted port.
 const STATES: [&str; 5] = ["ACTIVE", "BUILD", "DOWN", "ERROR", "DELETED"];
 
-/// Events of one request that are handed on. Neutron sends what it has gathered in two seconds.
+/// Maximum number of events forwarded per request. Neutron sends the events of two seconds
+/// together.
 const EVENTS_MAX: usize = 256;
 
 /// `POST /v1/events`.
@@ -59,7 +61,7 @@ pub(crate) async fn take(cluster: Handle, call: Call) -> Result<Reply, ApiError>
             .await
             .is_err()
         {
-            // Each further one might wait as long for its conductor.
+            // Each further event might wait just as long for its conductor.
             break;
         }
     }

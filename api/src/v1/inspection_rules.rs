@@ -47,10 +47,10 @@ pub(crate) static RULES: Resource<Thing> = Resource {
     actions: actions!("inspection_rule", "list_all"),
 };
 
-/// Ironic keeps the others for rules of its own.
+/// Ironic reserves other priorities for its built-in rules.
 const PRIORITIES: std::ops::RangeInclusive<i64> = 0..=9999;
 
-/// What a sensitive rule looks at and does is not shown.
+/// Writes the conditions or actions of a rule, or null if the rule is sensitive.
 fn unless_sensitive<'a>(
     out: &'a mut Out,
     rule: &Thing,
@@ -92,12 +92,12 @@ fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// What a rule looks at.
+/// Validates the conditions of a rule.
 fn conditions(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
     list(name, value, |item| part(item, check_condition))
 }
 
-/// What a rule does.
+/// Validates the actions of a rule.
 fn rule_actions(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
     if value.as_array().is_some_and(Vec::is_empty) {
         return Err(format!("{name} should be non-empty"));
@@ -119,7 +119,7 @@ fn part(item: &Value, check: fn(&Value) -> Result<(), String>) -> Result<(), Str
     }
 }
 
-/// `DELETE /v1/inspection_rules`: all of them, one entry each.
+/// `DELETE /v1/inspection_rules`: deletes all rules, with one log entry each.
 pub(crate) async fn delete_all(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     cluster.fresh().await?;

@@ -1,4 +1,5 @@
-//! `Thing`: every resource that is neither node nor conductor, in the terms of the framework; and the rows that their tables share.
+//! `ObjectItem`: every resource other than nodes and conductors as an item of the resource
+//! framework, and the fields and filters that these resources share.
 
 use crate::cluster::{Change, Cluster, find_node, whose};
 use crate::http::call::Call;
@@ -33,15 +34,15 @@ pub(crate) struct Thing {
     texts: BTreeMap<String, Box<str>>,
 }
 
-/// Which objects a list goes through.
+/// Selects the objects that a list scans.
 #[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) kind: Kind,
-    /// The version from which a path may name one by its name.
+    /// The microversion from which a path may identify an object by name.
     named_since: Option<u16>,
-    /// Only those of this node.
+    /// Restricts the list to the objects of this node.
     pub(crate) node: Option<NodeId>,
-    /// Only the one with this MAC address.
+    /// Restricts the list to the object with this MAC address.
     address: Option<String>,
 }
 
@@ -61,7 +62,7 @@ impl Source {
         self
     }
 
-    /// Those of a node.
+    /// Restricts the source to the objects of a node.
     pub(crate) fn of_node(&self, node: NodeId) -> Self {
         Self {
             node: Some(node),
@@ -179,7 +180,7 @@ impl Item for Thing {
         &self.object
     }
 
-    /// Whose it or its node is.
+    /// Returns the ownership of the object itself, or else that of its node.
     fn whose(state: &ClusterState, object: &Arc<Object>) -> Belonging {
         if matches!(object.kind, Kind::Allocation | Kind::Runbook) {
             let body = object.body.to_map();
@@ -264,8 +265,8 @@ impl Editable for Thing {
         }))
     }
 
-    /// Gives the port in Neutron the new MAC address (Ironic `port_changed`). A patch that changes
-    /// nothing counts too, so that a client can repeat one that has failed here.
+    /// Updates the MAC address of the port in Neutron (Ironic `port_changed`). This also runs for a
+    /// patch that changes nothing, so that a client can retry after a failure here.
     async fn publish(&self, cluster: &Cluster, call: &Call, patch: &Patch) -> Result<(), ApiError> {
         let is_port = matches!(self.kind, Kind::Port | Kind::Portgroup);
         if !is_port || !patch.roots().contains("address") || vif_of(self).is_none() {
@@ -312,27 +313,29 @@ impl Editable for Thing {
     }
 }
 
-// --- Rows -----------------------------------------------------------------------------------------
+// ---
+// Rows -----------------------------------------------------------------------------------------
 
 /// A field of an object.
 pub(crate) type Row = Field<Thing>;
 
-/// Given at creation, changed by PATCH.
+/// Declares a field that clients may set at creation and patch.
 pub(crate) const fn body(name: &'static str, since: u16, form: Form) -> Row {
     Row::kept(name, since, form).settable()
 }
 
-/// Kept by baton, shown to clients.
+/// Declares a read-only field that baton stores.
 pub(crate) const fn shown(name: &'static str, since: u16) -> Row {
     Row::kept(name, since, Form::ReadOnly)
 }
 
-/// An object that is `{}` unless something was given.
+/// Declares a JSON object field that defaults to `{}`.
 pub(crate) const fn object(name: &'static str, since: u16) -> Row {
     body(name, since, Form::Object).default("{}").unsortable()
 }
 
-/// Another way to say something; the resource's rules make one of it.
+/// Declares an input-only field for creation, an alternative way to give another value. The
+/// resource's own code converts it.
 pub(crate) const fn input(name: &'static str, since: u16, form: Form) -> Row {
     Row::kept(name, since, form).shown(Show::Never).create()
 }
@@ -348,7 +351,8 @@ pub(crate) const fn name(since: u16, form: Form) -> Row {
     .settable()
 }
 
-/// The name of a physical network. An empty one would fit no network (Ironic `api/controllers/v1/port.py`).
+/// Validates the name of a physical network. An empty name would match no network (Ironic
+/// `api/controllers/v1/port.py`).
 pub(crate) fn physical_network(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
     match Form::Text(64).take(call, name, value)? {
         Value::String(text) if text.is_empty() => {
@@ -358,13 +362,13 @@ pub(crate) fn physical_network(call: &Call, name: &str, value: &Value) -> Result
     }
 }
 
-/// Lets only records through with a description that contains this, in any case of its letters.
+/// Returns a predicate for descriptions that contain the parameter's value, ignoring case.
 pub(crate) fn contains(asked: &Asked<'_>) -> impl Fn(Option<&str>) -> bool + Send + Sync + 'static {
     let part = asked.value.to_lowercase();
     move |text| text.is_some_and(|text| text.to_lowercase().contains(&part))
 }
 
-/// Links to what is below an object.
+/// Declares a field with links to a sub-resource of an object.
 pub(crate) const fn below(
     name: &'static str,
     since: u16,
@@ -399,9 +403,10 @@ pub(crate) const NODE: Row = Row::own("node_uuid", 1, |o, thing, _| {
 .unsortable()
 .required();
 
-// --- Filters --------------------------------------------------------------------------------------
+// ---
+// Filters --------------------------------------------------------------------------------------
 
-/// By node, which is named by uuid or name.
+/// Filters by node, given by UUID or name.
 pub(crate) const fn by_node(key: &'static str) -> Filter<Thing> {
     Filter::new(key, 1, |sieve, asked| {
         sieve.source.node = Some(find_node(asked.state, asked.call, asked.value)?.id);
@@ -419,7 +424,7 @@ pub(crate) const BY_ADDRESS: Filter<Thing> = Filter::new("address", 1, |sieve, a
     Ok(())
 });
 
-/// By the shard of the node, one of a list.
+/// Filters by the node's shard, which must be in the given list.
 pub(crate) const fn by_shard(since: u16) -> Filter<Thing> {
     Filter::new("shard", since, |sieve, asked| {
         let wanted = asked.list().map(|shard| Value::from(shard).to_string());
@@ -428,7 +433,7 @@ pub(crate) const fn by_shard(since: u16) -> Filter<Thing> {
     })
 }
 
-/// By the conductor group of the node, one of a list.
+/// Filters by the node's conductor group, which must be in the given list.
 pub(crate) const BY_GROUP: Filter<Thing> = Filter::new("conductor_groups", 1, |sieve, asked| {
     let wanted = asked.list().map(str::to_lowercase).collect();
     of_nodes(sieve, wanted, |node| Some(&node.conductor_group))
@@ -447,14 +452,14 @@ fn of_nodes(
     Ok(())
 }
 
-/// By a text in the body, which is under the filter's name.
+/// Filters by the string field of the body that has the filter's name.
 pub(crate) const fn by(key: &'static str, since: u16) -> Filter<Thing> {
     Filter::new(key, since, |sieve, asked| {
         has(sieve, asked.key, asked.value.to_owned())
     })
 }
 
-/// Lets only objects through that have this text in their body.
+/// Adds a filter for objects whose body field `name` equals `wanted`.
 pub(crate) fn has(
     sieve: &mut Sieve<Thing>,
     name: &'static str,

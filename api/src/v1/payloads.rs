@@ -1,7 +1,9 @@
-//! The payloads of notifications: Ironic's versioned objects (`ironic/objects/*.py`), filled from the tables of the API.
+//! The payloads of notifications: Ironic's versioned objects (`ironic/objects/*.py`), filled from
+//! the API's field tables.
 //!
-//! A version stands for a fixed set of fields, so a new field of the API does not appear here by itself. No policy is asked before
-//! somebody reads a payload, so all fields are masked as for a reader.
+//! A payload version has a fixed set of fields, so a new API field does not appear here
+//! automatically. No policy restricts who reads a payload, so all fields are masked as for a
+//! reader.
 
 use super::nodes::fields::NODES;
 use super::object::Thing;
@@ -25,7 +27,8 @@ const NODE: &str = "name description driver conductor_group resource_class owner
     deploy_interface inspect_interface management_interface network_interface power_interface raid_interface rescue_interface \
     storage_interface vendor_interface";
 
-/// The word for the subject in the event type, and the payload; `None` for a kind of record without notifications.
+/// Returns the subject's name for the event type, and the payload; `None` for a kind of record
+/// without notifications.
 pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
     let (word, name, version, mut data) = match &notification.subject {
         Subject::Node(node) => {
@@ -47,7 +50,7 @@ pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
                 &Arc::clone(object).into(),
                 &[COMMON, fields],
             );
-            // They are the login to the volume, under whatever keys its driver has.
+            // The properties hold the volume's credentials, under keys that depend on its driver.
             if object.kind == Kind::VolumeTarget && data["properties"] != json!({}) {
                 data["properties"] = json!({"redacted_contents": MASK});
             }

@@ -49,7 +49,7 @@ pub(crate) static PORTGROUPS: Resource<Thing> = Resource {
     actions: actions!("portgroup", "list_all"),
 };
 
-/// What a group always has cannot be removed, only set to null, which is its default.
+/// Refuses to remove mandatory fields. They can only be set to null, which restores the default.
 fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     for name in ["mode", "standalone_ports_supported"] {
         if wish.before.contains_key(name) && !wish.after.contains_key(name) {

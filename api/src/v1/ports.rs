@@ -82,7 +82,7 @@ pub(crate) static PORTS: Resource<Thing> = Resource {
     actions: actions!("port", "list_all"),
 };
 
-/// A port belongs to the node that is named in one of two ways.
+/// Resolves `node_ident` to `node_uuid`; only one of them may be given.
 fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     let Some(ident) = wish.after.remove("node_ident") else {
         return Ok(());
@@ -112,7 +112,8 @@ const LINK_KEYS: [&str; 8] = [
     "port_name",
 ];
 
-/// How a port is wired to its switch: `switch_id` and `port_id`, or `port_id` and `hostname`, or an unmanaged network.
+/// How a port is wired to its switch: `switch_id` and `port_id`, or `port_id` and `hostname`, or an
+/// unmanaged network.
 fn local_link(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
     let wrong = |why: &str| Err(format!("Schema error for {name}: {why}"));
     let Value::Object(link) = value else {

@@ -1,7 +1,8 @@
-//! The one table of endpoints: method, path, policy, gate by microversion, how much of it is there, and the handler.
+//! The table of all endpoints: method, path, policy action, minimum microversion, level of support,
+//! and handler.
 //!
-//! The router is built from it; each request's policy and gate are looked up in it; `docs/reference/compatibility.md` is printed
-//! from it, and a test compares the two.
+//! The router is built from this table, and each request's action and minimum version are looked up
+//! in it. `docs/reference/compatibility.md` is generated from it, and a test compares the two.
 
 use super::allocations::{self, ALLOCATIONS};
 use super::chassis::{self, CHASSIS};
@@ -156,7 +157,7 @@ impl Routes {
         self.add(Method::DELETE, path, action, gate, support, handler)
     }
 
-    /// The five routes of a resource; `paths` are those of the collection and of one.
+    /// Adds the five routes of a resource, given the paths of the collection and of one item.
     fn resource<T: Editable>(
         self,
         resource: &'static Resource<T>,
@@ -192,7 +193,7 @@ impl Routes {
     }
 }
 
-/// The gates of a resource's routes.
+/// The minimum microversions of a resource's routes.
 #[derive(Clone, Copy)]
 struct Gates {
     read: Option<Gate>,
@@ -211,7 +212,7 @@ impl Gates {
         }
     }
 
-    /// Reads say why they find nothing below the version; other methods do not exist there.
+    /// Below version `since`, reads get the response `below`, and other methods get 405.
     const fn since(since: u16, below: Below) -> Self {
         Self {
             read: gate(since, below),
@@ -239,17 +240,17 @@ const ALLOCATIONS_GATE: Below = Below::MissingBecause("The API version does not 
 const TEMPLATES_GATE: Below =
     Below::MissingBecause("The API version does not allow deploy templates");
 const RUNBOOKS_GATE: Below = Below::MissingBecause("The API version does not allow runbooks");
-/// What is shown and changed of BIOS settings.
+/// The level of support for BIOS settings.
 const BIOS: Support =
     Support::Partly("Redfish only; read when the node becomes manageable and after each change");
-/// Whose lights are known.
+/// The level of support for indicators.
 const LIGHTS: Support =
     Support::Partly("Redfish only: indicators of system and chassis, not of drives");
 const RULES_GATE: Below = Below::MissingBecause("The API version does not allow inspection rules");
 const SHARDS: Below = Below::MissingBecause("The API version does not allow shards");
 const NOT_YET: Below = Below::MissingBecause("The API is not supported for this version");
 
-/// All of them.
+/// Returns all routes of the Bare Metal API.
 #[rustfmt::skip] // one row per endpoint, one line per row
 pub(crate) fn routes() -> Routes {
     use Support::{Full, Partly};

@@ -1,4 +1,5 @@
-//! `/v1/runbooks`: clean and service steps under a name, and the traits of the nodes that may use them.
+//! `/v1/runbooks`: clean and service steps under a name, and the traits of the nodes that may use
+//! them.
 
 use super::nodes::traits::{check, wanted};
 use super::object::{CREATED, LINKS, Source, Thing, UPDATED, UUID, body, name, object};
@@ -40,7 +41,7 @@ pub(crate) static RUNBOOKS: Resource<Thing> = Resource {
     ],
     summary: &["uuid", "name"],
     detail: Detail::Always,
-    // Those of a project, and public ones.
+    // Matches the project's own runbooks and public runbooks.
     filters: &[Filter::new("project", 1, |sieve, asked| {
         let project = asked.value.to_owned();
         sieve.test(move |_, runbook| {
@@ -62,7 +63,7 @@ fn may_update(runbook: &Thing, access: &Access) -> bool {
     access.check_also("baremetal:runbook:update", whose).is_ok()
 }
 
-/// A trait's name up to 1.111, any name from then on.
+/// Validates a runbook name: a trait name up to 1.111, any name from 1.112.
 fn runbook_name(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
     let wanted = text(name, value)?;
     if is_trait(wanted) || call.version.has(112) && is_free_name(wanted) {
@@ -82,7 +83,8 @@ fn steps(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
     }
 }
 
-// --- Traits ---------------------------------------------------------------------------------------
+// ---
+// Traits ---------------------------------------------------------------------------------------
 
 fn traits_of(body: &Map<String, Value>) -> Vec<String> {
     let list = body.get("traits").and_then(Value::as_array);
@@ -90,7 +92,7 @@ fn traits_of(body: &Map<String, Value>) -> Vec<String> {
     names.map(str::to_owned).collect()
 }
 
-/// Changes the traits of a runbook, on what it really has.
+/// Changes the traits of a runbook, based on its newest state.
 async fn store<F>(cluster: &Cluster, call: &Call, decide: F) -> Result<Reply, ApiError>
 where
     F: Fn(&mut Vec<String>) -> Result<(), ApiError> + Send + Sync,

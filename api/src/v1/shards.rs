@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     cluster.fresh().await?;
-    // By their JSON texts.
+    // Keyed by the JSON text of the shard.
     let mut counts = BTreeMap::<Box<str>, u64>::new();
     scan::<Node>(&cluster, &(), None, |_, _, node| {
         let shard = node.kept.get("shard").unwrap_or("\"None\"");

@@ -15,16 +15,16 @@ const INTERFACES: [&str; 7] = [
     "raid",
 ];
 
-/// What else a step carries.
+/// The kind of a step list, which determines the additional keys of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
     /// Arguments and a priority, as deploy steps do.
     Prioritised,
-    /// An order at most, as clean and service steps do.
+    /// At most an order, as in clean and service steps.
     Ordered,
 }
 
-/// The steps of a template or runbook.
+/// Validates the steps of a template or runbook.
 pub(crate) fn stored(kind: Kind, name: &str, value: &Value) -> Result<Value, String> {
     if value.as_array().is_some_and(Vec::is_empty) {
         return Err("No deploy steps specified. [] should be non-empty".to_owned());
@@ -77,7 +77,8 @@ pub(crate) fn check(kind: Kind, step: &Value) -> Result<(), String> {
     }
 }
 
-/// On which child nodes a step is to be executed. A list without nodes could be taken for all of them.
+/// Validates the keys that select child nodes. An empty list is refused, because it could be
+/// mistaken for all children.
 fn check_children(step: &Map<String, Value>) -> Result<(), String> {
     let (flag, limit) = ("execute_on_child_nodes", "limit_child_node_execution");
     if let Some(value) = step.get(flag).filter(|value| !value.is_boolean()) {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// A resource and one of its fields.
 type Entry = (String, String);
 
-/// What a user with every role can write in a project that owns the item.
+/// Returns the fields that a user with every role can write in a project that owns the item.
 fn writable<T: Editable>(resource: &'static Resource<T>) -> Vec<Entry> {
     let caller = Identity::Person(Arc::new(Person {
         user_id: Some("user".into()),

@@ -30,7 +30,7 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Two conductors: one that knows the world's nodes, and one that gives no answer.
+/// Fake reports of two conductors: one has all nodes, and the other does not respond.
 struct Reports(StateView);
 
 impl PowerReports for Reports {
@@ -158,7 +158,7 @@ impl OwnLease for Half {
     }
 }
 
-/// Takes note of what operators ask for.
+/// Records the membership operations that were requested.
 #[derive(Default)]
 struct Asked(Mutex<Vec<String>>);
 
@@ -275,7 +275,7 @@ async fn a_token_closes_every_page_to_whoever_does_not_show_it() {
     assert_eq!(api.handle(request).await.status(), 200);
 }
 
-/// As a conductor without `[admin] token` has it.
+/// Returns the token of a conductor without `[admin] token`.
 fn drawn() -> AdminToken {
     AdminToken::Drawn(Secret::new("d4awn".to_owned()))
 }
@@ -532,7 +532,7 @@ async fn the_page_is_whole() {
     }
 }
 
-/// Without a token, the browser of an operator is let in, but not for the pages that he looks at.
+/// Without a token an operator's browser is admitted, but not on behalf of other sites' pages.
 #[tokio::test]
 async fn foreign_pages_cannot_use_the_browser_of_an_operator() {
     let world = World::new();
@@ -597,7 +597,7 @@ async fn conductors_drain_and_serve_again_and_the_effect_is_told_before() {
     let preview = get(&api, "/admin/v1/rebalance?with=rack-2").await;
     assert_eq!(preview["moved"], moved);
 
-    // The order outlives the conductor, whatever id it has when it comes back.
+    // The drain order outlives the conductor, even if it rejoins with another id.
     world.cluster.apply(Command::ConductorDown(other));
     let drains = get(&api, "/admin/v1/drains").await;
     assert_eq!(drains["drains"][0]["host"], "rack-2");
@@ -653,7 +653,8 @@ async fn a_pin_moves_one_node_and_holds_while_its_conductor_is_up() {
     assert_eq!(get(&api, "/admin/v1/pins").await["total"], 0);
 }
 
-/// In Ironic, `owner` is a project. Who means one must not get, and switch off, the nodes of a conductor.
+/// In Ironic, `owner` is a project. A user who means a project must not select, and switch off, the
+/// nodes of a conductor.
 #[tokio::test]
 async fn the_former_word_for_a_conductor_selects_nothing_that_may_mean_a_project() {
     let world = World::new();
@@ -723,7 +724,7 @@ async fn watchers_are_told_what_each_change_made_of_a_node() {
     assert!(next().await.starts_with("event: gone"));
 }
 
-/// Before a node is moved here, somebody wants to know whether its BMC lets baton in.
+/// Before migrating a node, an operator wants to test the login at its BMC.
 #[tokio::test]
 async fn a_bmc_without_a_node_is_tried() {
     let api = admin(&World::new());
@@ -759,7 +760,7 @@ async fn a_machine_is_found_by_whatever_names_it_alone() {
     assert_eq!(status.as_u16(), 404);
 }
 
-/// The page lists nodes with the Bare Metal API, which has users of its own.
+/// The dashboard lists nodes with the Bare Metal API, which has its own users.
 #[tokio::test]
 async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -779,7 +780,7 @@ async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
         let request = request.body(Full::new(Bytes::new())).expect("valid");
         let answer = answer_operator(&operators, &world.api, false, request).await;
         assert_eq!(answer.status().as_u16(), status, "{shown:?}");
-        // A browser asks its user then.
+        // The challenge makes a browser prompt for credentials.
         assert_eq!(
             answer.headers().contains_key("www-authenticate"),
             status == 401
@@ -803,7 +804,7 @@ async fn with_keystone_the_admin_api_is_for_operators() {
         (keystone("admin,member,reader"), 200, 404, 401),
         (("authorization", "Bearer d4awn"), 200, 404, 200),
     ] {
-        // Only a caller who shows a token of Keystone is refused baton's own view.
+        // Only a caller who sends a Keystone token can be refused the reads of baton's own data.
         let view = if read == 403 { read } else { 200 };
         for (method, path, expected) in [
             ("GET", "/", view),

@@ -1,4 +1,4 @@
-//! Basic authentication and TLS, as clients meet them.
+//! Basic authentication and TLS from a client's point of view.
 
 use crate::world::World;
 use axum::http::Method;
@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-/// `me:secret` with the cheapest hash that bcrypt has.
+/// Writes a user file in which `me` has this password, with bcrypt's lowest cost.
 pub(crate) fn users(dir: &Path, password: &str) -> std::path::PathBuf {
     let file = dir.join("htpasswd");
     let hash = bcrypt::hash_with_salt(password, 4, *b"0123456789abcdef").expect("a hash");
@@ -41,10 +41,10 @@ async fn only_known_users_get_in() {
     for public in ["/", "/v1", "/v1/"] {
         ask(public, None).await.expect(200);
     }
-    // No credentials are needed to be told that there is nothing.
+    // A lookup needs no credentials, even for its 404.
     let nobody = "/v1/lookup?node_uuid=00000000-0000-0000-0000-000000000000";
     ask(nobody, None).await.expect(404);
-    // Everything else, known or not, wants them first.
+    // All other paths, whether they exist or not, require credentials first.
     for path in ["/v1/nodes", "/nodes", "/lookup", "/v1/zz", "/v2"] {
         let refused = ask(path, None).await.expect(401);
         assert_eq!(
@@ -97,7 +97,7 @@ async fn a_name_that_nobody_checked_is_logged_as_a_claim() {
     assert!(said.contains("claimed_user=\"root\""), "{said}");
 }
 
-/// What curl gets from a server with this certificate.
+/// Fetches a path with curl, trusting the certificate `authority`; `None` if curl fails.
 fn curl(authority: &Path, port: u16, path: &str) -> Option<String> {
     let output = Command::new("curl")
         .args([
@@ -120,7 +120,8 @@ fn curl(authority: &Path, port: u16, path: &str) -> Option<String> {
         .then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Writes a new self-signed certificate with its key, and sets the files' times apart from older ones.
+/// Writes a new self-signed certificate with its key, and sets the files' times apart from older
+/// ones.
 fn renew(dir: &Path, age: u64) {
     let params = CertificateParams::new(["bm.example".to_owned()]).expect("a name");
     let key = KeyPair::generate().expect("a key");

@@ -1,4 +1,5 @@
-//! Malformed and oversized requests: Ironic's status (its 500s become 400s), never a failure of ours.
+//! Malformed and oversized requests: Ironic's status (its 500s become 400s), never a failure of
+//! ours.
 
 use crate::world::World;
 use axum::http::Method;
@@ -7,7 +8,7 @@ use serde_json::{Value, json};
 
 const VERSION: (&str, &str) = ("x-openstack-ironic-api-version", "1.115");
 
-/// `curl -d` declares a form, and Windows begins its files with a mark.
+/// `curl -d` sends the content type of a form, and Windows files begin with a byte-order mark.
 #[tokio::test]
 async fn json_is_taken_however_it_is_declared() {
     let world = World::new();
@@ -28,7 +29,7 @@ async fn json_is_taken_however_it_is_declared() {
     }
 }
 
-/// What a browser sends for a page of another site without asking could reach an API on the user's own computer.
+/// A cross-site request without a preflight could reach an API on the user's own computer.
 #[tokio::test]
 async fn a_foreign_web_page_changes_nothing() {
     let world = World::new();
@@ -117,7 +118,8 @@ async fn large_bodies_are_413() {
         refused.json().get("faultstring").is_some(),
         "guards do not wrap"
     );
-    // A config drive may be larger; here the verb is wrong, which is found only after the body was read.
+    // A config drive may be larger; here the verb is wrong, which is found only after the body was
+    // read.
     let drive = format!(
         "{{\"target\":\"active\",\"configdrive\":\"{}\"}}",
         "x".repeat(2 << 20)
@@ -225,7 +227,7 @@ fn rows() -> Vec<(Method, String)> {
         .collect()
 }
 
-/// Values of every type, with some that mean something somewhere.
+/// Generates values of every JSON type, including some that are valid for certain fields.
 fn value() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),

@@ -74,7 +74,7 @@ async fn baton_with(world: &World, line: &str, has_bulk_actions: bool) -> String
     lines.into_inner().join("\n")
 }
 
-/// The names that a selector has.
+/// Returns the names of the nodes that a selector matches.
 async fn names(world: &World, select: &str) -> String {
     let path = format!("/admin/v1/bulk/sync?select={select}");
     let preview = get(&admin(world), &path).await;

@@ -1,4 +1,5 @@
-//! The real clients, `baremetal` (python-ironicclient) and openstacksdk, against a server on a loopback socket.
+//! The real clients, `baremetal` (python-ironicclient) and openstacksdk, against a server on a
+//! loopback socket.
 
 use crate::world::World;
 use baton_api::{ServeOptions, serve};
@@ -14,7 +15,8 @@ use tokio::net::TcpListener;
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::sync::{Mutex, oneshot};
 
-/// A program of the clients' Python environment: on `PATH`, or in `.venv` at the root of the workspace.
+/// A program of the clients' Python environment: on `PATH`, or in `.venv` at the root of the
+/// workspace.
 fn program(name: &str) -> PathBuf {
     let venv = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../.venv/bin")
@@ -76,7 +78,7 @@ async fn run(program: PathBuf, endpoint: &str, arguments: &[&str]) -> Output {
         .expect("it starts")
 }
 
-/// The command line in a process that stays: to start it takes a second of CPU time.
+/// The `baremetal` command in a long-lived process, because each start takes a second of CPU time.
 struct Client(Mutex<(ChildStdin, Lines<BufReader<ChildStdout>>)>);
 
 impl Client {
@@ -91,7 +93,7 @@ impl Client {
             .spawn()
             .expect("it starts");
         let answers = BufReader::new(child.stdout.take().expect("piped"));
-        // It ends when its input does.
+        // The process exits when its stdin is closed.
         Self(Mutex::new((
             child.stdin.take().expect("piped"),
             answers.lines(),
@@ -387,7 +389,7 @@ async fn the_command_line_keeps_objects() {
     .await;
 }
 
-/// What a user of openstacksdk does, with its own waiting.
+/// A typical openstacksdk script, which uses the SDK's own polling.
 const SDK: &str = r#"
 import sys, openstack
 bm = openstack.connection.Connection(

@@ -1,4 +1,4 @@
-//! What the API and the operators see of compute events.
+//! Power events for Nova, as seen through the API and the admin endpoint.
 
 use crate::admin::{admin, ask};
 use crate::world::World;
@@ -75,7 +75,7 @@ async fn the_compute_service_may_not_undo_a_change_that_it_has_not_heard_of() {
     assert_eq!(callers, [Caller::Compute, Caller::Operator]);
 }
 
-/// It would note the state, undo the change, and then ignore the event.
+/// Otherwise Nova would record the state, undo the change, and then ignore the event.
 #[tokio::test]
 async fn the_compute_service_sees_no_change_before_it_hears_of_it() {
     let world = World::with(|options| options.compute_user = Some("nova".into()));

@@ -1,4 +1,4 @@
-//! What programs rely on: the admin API, the metrics, and the JSON that commands print.
+//! The stable interfaces for programs: the admin API, the metrics, and the JSON output of commands.
 
 #[path = "../../../tests/contract/kept.rs"]
 mod kept;
@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use tokio::net::TcpListener;
 
-/// The kind of a value in words: `text or null`.
+/// Describes the type of a schema, such as `string or null`.
 fn kind(schema: &Value) -> String {
     let kinds = match &schema["type"] {
         Value::Array(kinds) => kinds.iter().filter_map(Value::as_str).collect(),
@@ -27,7 +27,8 @@ fn kind(schema: &Value) -> String {
     kinds.join(" or ")
 }
 
-/// The fields that a schema describes, with their kinds: `live.queued: integer`. One with a `?` can be missing.
+/// Lists the fields of a schema with their types, as in `live.queued: integer`. Optional fields
+/// have a `?`.
 fn fields(schema: &Value, path: &str, told: &mut Vec<String>) {
     if !path.is_empty() {
         told.push(format!("{path}: {}", kind(schema)));
@@ -52,7 +53,7 @@ fn fields(schema: &Value, path: &str, told: &mut Vec<String>) {
     }
 }
 
-/// `live` and `queued` as `live.queued`.
+/// Joins `live` and `queued` to `live.queued`.
 fn below(path: &str, name: &str) -> String {
     let dot = if path.is_empty() { "" } else { "." };
     format!("{path}{dot}{name}")
@@ -62,7 +63,8 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Bodies that fit a schema: with what has to be there, and with each further field.
+/// Returns valid bodies for a schema: one with only the required fields, and one for each
+/// additional field.
 fn bodies(schema: &Value) -> Vec<Value> {
     let value = |schema: &Value| match kind(schema).split(' ').next() {
         Some("integer") => json!(1),
@@ -87,7 +89,8 @@ fn bodies(schema: &Value) -> Vec<Value> {
         .collect()
 }
 
-/// Whether the admin endpoint knows this path, method and body. That there is no such thing is no matter.
+/// Whether the admin endpoint accepts this path, method and body. A missing resource does not count
+/// as a rejection.
 async fn is_known(api: &AdminApi, line: &str) -> bool {
     let mut parts = line.splitn(3, ' ');
     let method = parts
@@ -141,7 +144,7 @@ async fn the_admin_api_keeps_its_requests_and_fields() {
             }
         }
     }
-    // A body that was good once has to be good still, whatever the description says.
+    // A body that was once valid must still be accepted, whatever the OpenAPI description says.
     let text = include_str!("../../../tests/contract/admin-api.txt");
     let mut known = BTreeSet::new();
     for line in text.lines().filter(|line| line.contains(" {")) {
@@ -192,7 +195,7 @@ async fn metrics_keep_their_names_and_labels() {
         .map(|(name, kind)| format!("{name} is a {kind}"))
         .collect();
     for line in text.lines().filter(|line| !line.starts_with('#')) {
-        // Dashboards do not name the steps of a histogram.
+        // Histogram buckets are not part of the contract: dashboards do not name them.
         let series = line.rsplit_once(' ').expect("a value").0;
         let series = series.split("{le=").next().expect("a name");
         today.insert(series.to_owned());
@@ -297,7 +300,7 @@ async fn json_for_programs_keeps_its_fields() {
         .collect();
     kept::keep("json.txt", &lines, |line| {
         let (path, kind) = line.rsplit_once(' ').unwrap_or_default();
-        // What was null in the sample of an earlier version can have a value in this one.
+        // A field that was null in an earlier version's sample may have a value now.
         today
             .get(path)
             .is_some_and(|now| *now == kind || kind == "null")

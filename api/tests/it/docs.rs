@@ -1,4 +1,4 @@
-//! `docs/reference/compatibility.md` tells the truth.
+//! Checks `docs/reference/compatibility.md` against the router.
 
 use crate::generated;
 use crate::world::World;
@@ -34,7 +34,7 @@ async fn every_row_is_routed_and_none_fails() {
             .trim_matches('`')
             .replace("{node}", &id.to_string())
             .replace(['{', '}'], "");
-        // Deleting comes last in nobody's mind; skip what would remove the node under test.
+        // Skips the request that would delete the node under test.
         if method == Method::DELETE && path == format!("/v1/nodes/{id}") {
             continue;
         }
@@ -48,16 +48,16 @@ async fn every_row_is_routed_and_none_fails() {
             && !path.contains("driver")
             && !path.contains("host")
         {
-            // One object of a kind: there is none.
+            // Paths to a single object give 404, because none exists.
             let one = pattern.replace("{node}", "").contains('{') || path.ends_with("/allocation");
-            // Which method is called is in the query, and what an inspection leaves is not there before one.
+            // These paths need a query parameter or a previous inspection.
             let unnamed = ["/vendor_passthru", "/inventory", "/lookup"]
                 .iter()
                 .any(|end| path.ends_with(end));
             let fine = status == 200 || path.ends_with("/validate") || one || unnamed;
             assert!(fine, "{method} {path}: {status} {}", answer.fault());
         }
-        // Below its gate the row hides.
+        // Below its minimum version, the route is refused.
         let minor: u16 = since.trim_start_matches("1.").parse().expect("a minor");
         if minor > 1 {
             let below = format!("1.{}", minor - 1);

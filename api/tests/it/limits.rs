@@ -39,7 +39,7 @@ async fn uploads_without_a_login_leave_room_for_config_drives_and_heartbeats() {
                 .handle(stalled(Method::POST, "/v1/continue_inspection", mib)),
         )
     };
-    // Those that send nothing take nothing; the last two take all.
+    // Uploads without data reserve no memory; the last two use up the anonymous budget.
     let mut uploads = [0, 0, 0, 0, 0, 40, 40].map(upload);
     for upload in &mut uploads {
         assert!(upload.now_or_never().is_none());
@@ -62,7 +62,7 @@ async fn the_number_of_values_is_limited() {
     world.post("/v1/nodes", node(99_000)).await.expect(201);
     let refused = world.post("/v1/nodes", node(100_000)).await.expect(413);
     assert!(refused.json().to_string().contains("100000 JSON values"));
-    // A machine with too much data from its collectors is still looked for.
+    // The node is still looked up if the collectors' data is too large to keep.
     let data = |values: usize| json!({"inventory": {}, "data": vec![0; values]});
     let path = "/v1/continue_inspection";
     world.post(path, data(200_000)).await.expect(404);

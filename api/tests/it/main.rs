@@ -1,4 +1,5 @@
-//! The API over its real router, against a cluster that applies at once and owners that do as they are told.
+//! Tests of the API through its real router, with a fake cluster that applies proposals immediately
+//! and a fake conductor that accepts all work.
 
 mod admin;
 mod agents;

@@ -54,7 +54,7 @@ async fn a_node_is_created_with_its_defaults() {
     assert!(!String::from_utf8_lossy(&shown.body).contains("hunter2"));
 }
 
-/// What SIGHUP changes counts for the next request, without a new API.
+/// Options reloaded by SIGHUP apply to the next request, without rebuilding the API.
 #[tokio::test]
 async fn reloaded_options_count_for_the_next_request() {
     let world = World::new();
@@ -202,7 +202,7 @@ async fn creation_refuses_what_ironic_refuses() {
         assert_eq!(answer.status.as_u16(), status, "{body}: {}", answer.fault());
         assert!(answer.fault().contains(text), "{body}: {}", answer.fault());
     }
-    // Null objects are empty ones, where Ironic answers 500.
+    // Null is accepted as an empty object, where Ironic responds with 500.
     let fine = json!({"driver": "fake-hardware", "properties": null, "extra": null, "name": null});
     let made = world.post("/v1/nodes", fine).await.expect(201).json();
     assert_eq!(made["properties"], json!({}));
@@ -265,7 +265,7 @@ async fn maintenance_is_a_flag_that_never_waits() {
         (&json!(true), &json!("fan"))
     );
     assert_eq!(node["reservation"], "rack-1");
-    // Query or body alike; without a reason the old one goes.
+    // The reason may be in the query or the body. A request without one clears the previous reason.
     world
         .put("/v1/nodes/one/maintenance?reason=disk", json!({}))
         .await

@@ -1,4 +1,4 @@
-//! Ports, chassis, allocations and all the other objects, through the one shape that they share.
+//! Ports, chassis, allocations and the other objects, through their common implementation.
 
 use crate::world::World;
 use axum::http::Method;
@@ -7,7 +7,8 @@ use baton_model::ids::NodeId;
 use baton_model::node::power::PowerState;
 use serde_json::{Value, json};
 
-/// One of each resource: its collection, a body, a patch, and what the patch makes true.
+/// Returns a sample of each resource: its collection, a body, a patch, and a field with its
+/// expected value after the patch.
 fn samples(node: NodeId) -> Vec<(&'static str, Value, Value, &'static str, Value)> {
     let step = json!({"interface": "deploy", "step": "deploy", "args": {}, "priority": 100});
     let ordered = json!({"interface": "bios", "step": "factory_reset", "args": {}, "order": 1});
@@ -91,7 +92,7 @@ async fn every_resource_is_made_shown_changed_and_deleted() {
         assert_eq!(document["updated_at"], Value::Null);
         assert_eq!(document["links"][0]["rel"], "self");
         assert_eq!(world.get(&one).await.expect(200).json(), document);
-        // The same again collides, where anything is unique.
+        // Creating it again conflicts if the resource has a unique field.
         let again = world.post(&all, body.clone()).await;
         let unique = !matches!(path, "chassis" | "inspection_rules");
         assert_eq!(
@@ -122,7 +123,7 @@ async fn every_resource_is_made_shown_changed_and_deleted() {
                 .as_str()
                 .is_some_and(|next| next.contains("fields=uuid"))
         );
-        // What is wrong changes nothing.
+        // Invalid requests change nothing.
         let before = world.get(&one).await.json();
         for bad in [
             json!([{"op": "add", "path": "/zz", "value": 1}]),
@@ -202,7 +203,7 @@ async fn ports_are_found_by_what_clients_know() {
         .patch(path, json!([{"op": "remove", "path": "/address"}]))
         .await
         .expect(400);
-    // Below their versions fields are hidden and refused.
+    // Fields of newer microversions are hidden and refused.
     let old = world
         .at("1.18")
         .get("/v1/ports/detail")
@@ -326,7 +327,7 @@ async fn allocations_claim_nodes_and_let_them_go() {
         .expect(200)
         .json();
     assert_eq!(by_node["name"], "web");
-    // Traits, candidates and classes that nothing has end in an error, with Ironic's text.
+    // An allocation that no node satisfies ends in an error with Ironic's text.
     for (wish, why) in [
         (
             json!({"resource_class": "gold", "traits": ["CUSTOM_B"]}),

@@ -1,4 +1,5 @@
-//! Vendor methods and lights of real interfaces: what is listed, what is checked, what reaches the owner.
+//! Vendor methods and indicators of real interfaces: listing, validation, and the commands that
+//! reach the node's conductor.
 
 use crate::world::World;
 use axum::http::Method;

@@ -1,4 +1,4 @@
-//! PATCH: paths, values, rules, races, and that no patch whatever makes the server fail.
+//! PATCH of nodes: paths, values, rules, races, and that no patch causes a server error.
 
 use crate::world::World;
 use baton_model::node::provision::ProvisionState;
@@ -9,7 +9,8 @@ async fn patch(world: &World, ops: Value) -> crate::world::Answer {
     world.patch("/v1/nodes/one", ops).await
 }
 
-/// A stored password never goes to an address that came without it, however the patch says so.
+/// A stored password is never sent to an address that was set without it, whatever form the patch
+/// has.
 #[tokio::test]
 async fn a_new_bmc_address_does_not_get_the_old_password() {
     let old = json!({
@@ -45,7 +46,7 @@ async fn a_new_bmc_address_does_not_get_the_old_password() {
             None,
             Some("hunter3"),
         ),
-        // The mask is no password.
+        // The mask does not count as a password.
         (
             json!([
                 add("redfish_address", "b"),
@@ -55,7 +56,7 @@ async fn a_new_bmc_address_does_not_get_the_old_password() {
             None,
             Some("hunter3"),
         ),
-        // What stays where it is keeps its password, also if a client writes back what it has read.
+        // An unchanged address keeps its password, even if a client writes back the masked values.
         (json!([whole(&read)]), Some("hunter2"), Some("hunter3")),
         (
             json!([add("redfish_auth_type", "basic")]),
@@ -67,7 +68,7 @@ async fn a_new_bmc_address_does_not_get_the_old_password() {
             Some("hunter2"),
             Some("hunter3"),
         ),
-        // Whoever gives the password may send it anywhere.
+        // A caller who provides the password may change the address.
         (
             json!([add(redfish, "new"), add("redfish_address", "https://b")]),
             Some("new"),

@@ -1,5 +1,5 @@
-//! What callers may do by the rules of a policy file. A fake Keystone says who they are: it takes each token for a description of
-//! its owner.
+//! Authorization with the rules of a policy file. The fake Keystone parses each token as a
+//! description of its user.
 
 use crate::world::{Answer, World};
 use axum::http::Method;
@@ -13,7 +13,8 @@ use std::fmt::Write as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The answer about a token `ROLE,ROLE@PROJECT`, perhaps with `/DOMAIN` of the user. Without a project it is for the system.
+/// Returns Keystone's response for a token `ROLE,ROLE@PROJECT`, optionally followed by the user's
+/// `/DOMAIN`. Without a project the token has system scope.
 fn token(text: &str) -> Value {
     let (text, domain) = text.split_once('/').unwrap_or((text, "default"));
     let (roles, project) = text.split_once('@').unwrap_or((text, ""));
@@ -51,12 +52,12 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
     stream.write_all((head + &body).as_bytes()).await
 }
 
-/// A cluster whose callers are known by tokens, with these rules.
+/// Returns a cluster with Keystone authentication and these policy rules.
 async fn ruled(rules: &str) -> World {
     ruled_with(rules, |_| {}).await
 }
 
-/// The same with other options.
+/// Like `ruled`, with changed options.
 pub(crate) async fn ruled_with(rules: &str, change: impl FnOnce(&mut ApiOptions)) -> World {
     let keystone = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = keystone.local_addr().expect("bound");
@@ -144,7 +145,7 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
         let args = &get("/v1/runbooks/CUSTOM_R").await["steps"][0]["args"];
         assert_eq!(args["settings"][0]["value"], setting, "{who}");
     }
-    // The history may be about a former owner or lessee.
+    // The history may concern a previous owner or lessee.
     let error = NodeChange::LastError(Some(format!("no image at {url}").into()));
     world.cluster.act(NodeId(id.parse().unwrap()), vec![error]);
     let path = format!("/v1/nodes/{id}/history?detail=true");
@@ -170,7 +171,7 @@ async fn the_volume_connectors_of_a_project_go_with_its_lease() {
         let made = ask(&world, who, Method::POST, all, body).await;
         let made = made.expect(201).json();
         assert!(!made.to_string().contains("authors"), "{made}");
-        // A remark changes nothing about whose it is.
+        // Editing `extra` does not change the connector's author.
         let remark = json!([{"op": "add", "path": "/extra/a", "value": 1}]);
         let path = format!("{all}/{}", made["uuid"].as_str().expect("a uuid"));
         let other = if who == blue { ADMIN } else { blue };
@@ -263,7 +264,7 @@ async fn who_is_excluded_stays_out() {
         .expect(403);
     power("member,reader", &id).await.expect(202);
     power("member,reader@p1", &other).await.expect(202);
-    // Whose the node is counts for those too who may see all nodes.
+    // A rule on the node's owner also applies to callers who may see all nodes.
     let boot = async |id: &str| {
         let path = format!("/v1/nodes/{id}/management/boot_device");
         let device = json!({"boot_device": "pxe"});
@@ -273,7 +274,7 @@ async fn who_is_excluded_stays_out() {
     boot(&other).await.expect(204);
 }
 
-/// Whoever may do something to what is his gets at nothing else, whatever the route.
+/// A caller who is limited to the own project's resources reaches no other resources, on any route.
 #[tokio::test]
 async fn every_route_asks_whose_it_is() {
     let mut rules = String::new();
@@ -334,7 +335,7 @@ async fn reading_a_console_and_typing_on_it_are_two_rights() {
     let world = ruled("baremetal:node:set_console_state: rule:system_admin\n").await;
     let id = node(&world, ADMIN, json!({"owner": "p1", "lessee": "p2"})).await;
     let path = |end: &str| format!("/v1/nodes/{id}/states/console/{end}");
-    // Whoever has the right learns that the console is not enabled: 400.
+    // An authorized caller gets 400, because the console is not enabled.
     for (who, reads, types) in [
         (ADMIN, 400, 400),
         ("member,reader@p1", 400, 403),

@@ -1,4 +1,4 @@
-//! Rules that Ironic has for its records, and what it takes of their fields.
+//! Ironic's constraints on records and on the values of their fields.
 
 use crate::world::World;
 use baton_model::command::{Command, NodeChange};
@@ -71,7 +71,7 @@ async fn the_first_port_of_a_group_is_on_its_network() {
         .expect(409);
     let same = port(3, "net-a", Value::from(&*group));
     world.post("/v1/ports", same).await.expect(201);
-    // No network has an empty name.
+    // An empty network name is refused.
     world
         .post("/v1/ports", port(4, "", Value::Null))
         .await
@@ -108,7 +108,7 @@ async fn vifs_use_whole_groups_and_keep_their_ports() {
     let path = format!("/v1/portgroups/{group}");
     let shown = world.get(&path).await.json();
     assert_eq!(shown["internal_info"]["tenant_vif_port_id"], "v1");
-    // The ports of the group are in use with it.
+    // The ports of a group count as in use while the group has a VIF.
     let in_group = json!({"id": "v2", "port_uuid": ports[0]});
     world.post(vifs, in_group).await.expect(400);
     world.post(vifs, json!({"id": "v2"})).await.expect(204);
@@ -121,11 +121,11 @@ async fn vifs_use_whole_groups_and_keep_their_ports() {
     world.delete("/v1/nodes/one/vifs/v1").await.expect(204);
     world.delete("/v1/nodes/one/vifs/v2").await.expect(204);
     world.delete(&port).await.expect(204);
-    // Without a wish, the group comes first.
+    // If no port is requested, the group is preferred.
     world.post(vifs, json!({"id": "v4"})).await.expect(204);
     let shown = world.get(&path).await.json();
     assert_eq!(shown["internal_info"]["tenant_vif_port_id"], "v4");
-    // In maintenance, nothing is kept from an operator.
+    // In maintenance, an operator may delete a port that has a VIF.
     let on = json!({"reason": "repair"});
     world.delete("/v1/nodes/one/vifs/v4").await.expect(204);
     let single = json!({"id": "v5", "port_uuid": ports[0]});
@@ -179,7 +179,7 @@ async fn an_instance_has_only_traits_of_its_node() {
         .expect(204);
     let patch = set("/instance_info/traits", json!(["CUSTOM_A"]));
     world.patch("/v1/nodes/one", patch).await.expect(200);
-    // What is no config drive is refused before the machine is touched.
+    // An invalid config drive is refused before the machine is touched.
     for drive in [json!("{\"meta_data\": {"), json!({"meta_data": "x"})] {
         let body = json!({"target": "active", "configdrive": drive});
         let refused = world.put(put, body).await.expect(400);
@@ -245,7 +245,8 @@ async fn lists_are_given_at_once_or_one_by_one() {
     }
 }
 
-/// A server that is deleted while its machine is prepared is deleted as soon as that waits for the machine.
+/// If a server is deleted during its deployment, the request succeeds as soon as the deployment
+/// waits for the machine.
 #[tokio::test]
 async fn deletion_waits_for_the_moment_when_work_can_be_ended() {
     let world = World::new();
@@ -267,7 +268,7 @@ async fn deletion_waits_for_the_moment_when_work_can_be_ended() {
     assert_ne!(node.provision_state, ProvisionState::WaitCallBack);
 }
 
-/// In a cluster whose members all know how, the compute service can use a machine again.
+/// From feature level 2, the VIFs go with the instance, so Nova can use the machine again.
 #[tokio::test]
 async fn a_machine_is_free_of_vifs_after_its_instance() {
     let world = World::new();

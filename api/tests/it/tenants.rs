@@ -157,7 +157,8 @@ async fn a_value_has_the_authority_of_its_author_at_every_feature_level() {
         let shown = set(ADMIN, "instance_info", info).await;
         assert_eq!(authority(), [project("red"), project("red")]);
         assert!(shown.json().get("authors").is_none());
-        // The next owner gets nothing of the former one, even if an older version leaves the image.
+        // The next owner inherits no authority from the previous one, even if an older version
+        // leaves the image in the record.
         site.0.cluster.apply(Command::NodeEdit(EditNode {
             node: node.id,
             expect: None,
@@ -340,7 +341,7 @@ async fn what_belongs_to_no_project_is_reserved_unless_the_policy_allows_it() {
             let what = body.to_string();
             check(site.post(RED, collection, body).await, &what);
         }
-        // What the operator has set does not keep the project from other changes.
+        // Reserved values set by the operator do not block the project's other changes.
         site.set(RED, port, "extra/note", json!("a"))
             .await
             .expect(200);

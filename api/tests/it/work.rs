@@ -1,4 +1,4 @@
-//! Work for owners: power, provision verbs, interrupts; and waiting for locks.
+//! Requests for the node's conductor (power, provision verbs, NMI), and waiting for locks.
 
 use crate::world::World;
 use baton_model::command::{BreakLock, Command};
@@ -86,7 +86,7 @@ async fn power_requests_are_checked() {
         )
         .await
         .expect(200);
-    // Ironic's words, and then what helps.
+    // The messages start with Ironic's text, followed by advice.
     let id = world.get("/v1/nodes/one").await.json()["uuid"].clone();
     let id = id.as_str().expect("a UUID");
     for (path, body, status, text) in [
@@ -301,7 +301,7 @@ async fn edits_wait_for_the_lock_and_then_get_ironics_409() {
     let id = world.enroll("one").await;
     let intent = world.cluster.lock(id);
     let claim = json!([{"op": "add", "path": "/instance_uuid", "value": "11111111-2222-3333-4444-555555555555"}]);
-    // Flags and notes do not wait.
+    // Edits of flags and free-form fields do not wait for the lock.
     world
         .patch(
             "/v1/nodes/one",

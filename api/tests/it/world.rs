@@ -1,4 +1,5 @@
-//! A one-conductor cluster in memory, a fake owner of all nodes, and a client without sockets.
+//! The test fixture: a one-conductor cluster in memory, a fake owner of all nodes, and a client
+//! without sockets.
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
@@ -41,7 +42,7 @@ pub(crate) const ME: Session = Session {
     incarnation: Incarnation(1),
 };
 
-/// Lets every config drive pass but one.
+/// Accepts every config drive except the string `contraband`.
 pub(crate) struct Customs;
 
 impl Drives for Customs {
@@ -55,7 +56,7 @@ impl Drives for Customs {
     }
 }
 
-/// A notifier that has told nothing, ever.
+/// A notifier that never delivers an event.
 pub(crate) struct Told(pub(crate) StateView);
 
 impl Notifier for Told {
@@ -84,7 +85,7 @@ impl Notifier for Told {
     }
 }
 
-/// Applies proposals at once, unless told that the cluster is in trouble.
+/// Applies proposals immediately, unless an error is injected.
 pub(crate) struct Cluster {
     pub(crate) state: StateView,
     pub(crate) changes: Arc<Changes>,
@@ -183,14 +184,14 @@ impl Proposer for Cluster {
     }
 }
 
-/// Owns every node and obeys at once; remembers what it was asked.
+/// A fake conductor that owns every node, carries out requests immediately, and records them.
 pub(crate) struct Owner {
     cluster: Arc<Cluster>,
     pub(crate) asked: Mutex<Vec<(NodeId, RequestId, NodeRequest)>>,
     pub(crate) trouble: Mutex<Option<NodeError>>,
 }
 
-/// What the BMC of every node says.
+/// Returns the fixed response of every node's BMC.
 fn told(call: &Call) -> machine::Answer {
     match call {
         Call::ReadBoot => machine::Answer::Boot(BootState {
@@ -228,7 +229,7 @@ impl NodeGateway for Owner {
                 return Err(error);
             }
             match request {
-                // A port in Neutron has its project in front of its id.
+                // In these tests, the id of a Neutron port starts with its project.
                 NodeRequest::Ask(Call::Agent(machine::AgentCall::FindVif(asked))) => {
                     let (vif, tenant) = *asked;
                     if !tenant.may_use(vif.split('-').next()) {
@@ -319,7 +320,7 @@ pub(crate) fn env() -> Env {
     }
 }
 
-/// One answer.
+/// A complete HTTP response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
@@ -383,7 +384,7 @@ impl World {
         Self::ruled(Policy::default(), change)
     }
 
-    /// One with these rules.
+    /// Creates a world with this policy.
     pub(crate) fn ruled(policy: Policy, change: impl FnOnce(&mut ApiOptions)) -> Self {
         let cluster = Cluster::new();
         let owner = Arc::new(Owner {
@@ -471,12 +472,12 @@ impl World {
         self.call(Method::DELETE, path, None).await
     }
 
-    /// Another conductor comes up.
+    /// Adds a second conductor.
     pub(crate) fn join(&self, host: &str) -> Session {
         self.join_as(ConductorId(2), host)
     }
 
-    /// Another conductor comes up under this id.
+    /// Adds a conductor with this id.
     pub(crate) fn join_as(&self, conductor: ConductorId, host: &str) -> Session {
         let session = Session {
             conductor,
@@ -495,7 +496,7 @@ impl World {
         session
     }
 
-    /// A fake node with this name.
+    /// Creates a `fake-hardware` node with this name.
     pub(crate) async fn enroll(&self, name: &str) -> NodeId {
         let body = serde_json::json!({"driver": "fake-hardware", "name": name});
         let answer = self.post("/v1/nodes", body).await.expect(201);
@@ -503,7 +504,7 @@ impl World {
         NodeId(uuid.parse().expect("a uuid"))
     }
 
-    /// A fake node in a state that verbs lead to.
+    /// Creates a `fake-hardware` node and applies these provision verbs.
     pub(crate) async fn node_after(&self, name: &str, verbs: &[&str]) -> NodeId {
         let id = self.enroll(name).await;
         for verb in verbs {

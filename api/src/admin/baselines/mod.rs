@@ -1,5 +1,5 @@
-//! `GET /admin/v1/baselines`: where machines differ from the runbooks that have `extra.baseline`. It compares records, and asks
-//! no BMC; `read` renews the records.
+//! `GET /admin/v1/baselines`: reports where machines differ from the runbooks that have
+//! `extra.baseline`. It compares stored records and calls no BMC; `read` refreshes the records.
 
 pub(super) mod read;
 mod wanted;
@@ -20,17 +20,17 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Baselines in one answer: a few for each model of a large fleet.
+/// Maximum number of baselines in a response: a few for each model of a large fleet.
 const BASELINES_MAX: usize = 200;
-/// Differences listed for a baseline, the most common first: more than anybody reads.
+/// Maximum number of differences listed per baseline, the most common first.
 const DIFFERENCES_MAX: usize = 200;
-/// Values that are told apart for one setting. An asset tag has another one on each machine.
+/// Maximum number of distinct values listed per setting. An asset tag differs on every machine.
 const VALUES_MAX: usize = 10;
 /// Names of nodes, and characters of a value, that fit into a row.
 const NAMES_MAX: usize = 8;
 const CHARS_MAX: usize = 100;
 
-/// Parameters.
+/// Query parameters.
 #[derive(Deserialize)]
 pub(super) struct Wish {
     runbook: Option<String>,
@@ -61,13 +61,13 @@ fn short(text: &str) -> String {
     text.chars().take(CHARS_MAX).collect()
 }
 
-/// The report on one baseline. `body` is that of the runbook.
+/// Builds the report for one baseline. `body` is the parsed body of `runbook`.
 async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usize) -> Value {
     let steps = runbook::steps(runbook);
     let read = Wanted::all(&body["extra"]["baseline"], &steps);
     let problem = read.as_ref().err().copied();
     let (mut wanted, passwords) = read.unwrap_or_default();
-    // As `runbook::suits`, which would parse the runbook for each node.
+    // Same logic as `runbook::suits`, which would parse the runbook again for each node.
     let traits = body["traits"]
         .as_array()
         .into_iter()
@@ -95,7 +95,7 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
                 continue;
             }
             differs = true;
-            // No firmware is written because a BMC has not told a version.
+            // A missing version counts as unknown, so that it never leads to a firmware update.
             is_known &= found.is_some() || !one.is_firmware;
             let found = found.as_deref().map(short);
             if values.len() < VALUES_MAX || values.contains_key(&found) {
@@ -132,7 +132,7 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
     })
 }
 
-/// See the module.
+/// Handles `GET /admin/v1/baselines`.
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
     Query(wish): Query<Wish>,
@@ -151,7 +151,8 @@ pub(super) async fn list(
             continue;
         }
         let body = Value::Object(runbook.body.to_map());
-        // A project can edit its own runbooks, and must not choose what an operator runs on the machines of others.
+        // A project can edit its own runbooks, and must not choose what an operator runs on the
+        // machines of others.
         if body["owner"].is_null()
             && !matches!(body["extra"]["baseline"], Value::Null | Value::Bool(false))
         {

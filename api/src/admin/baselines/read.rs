@@ -1,4 +1,5 @@
-//! `POST /admin/v1/nodes/{node}/firmware/read`: finds what was changed at the machine.
+//! `POST /admin/v1/nodes/{node}/firmware/read`: rereads BIOS settings and firmware versions, to
+//! detect changes made directly on the machine.
 
 use crate::admin::Admin;
 use crate::admin::error::AdminError;
@@ -12,7 +13,7 @@ use baton_model::port::node::{NodeAnswer, NodeRequest};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Together 10 s: a write takes milliseconds, but may wait for a power state read or an election.
+/// 10 s in total: a write takes milliseconds, but may wait for a power state read or an election.
 const LOOKS_MAX: u32 = 200;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -45,7 +46,7 @@ fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
     })
 }
 
-/// Answers when this conductor has the values in its records, so that the next comparison sees them.
+/// Responds once the values are in this conductor's records, so that the next comparison sees them.
 pub(in crate::admin) async fn now(
     State(admin): State<Arc<Admin>>,
     Path(ident): Path<String>,

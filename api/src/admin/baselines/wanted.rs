@@ -1,4 +1,4 @@
-//! What a runbook wants of its machines, and what a machine has instead.
+//! The values that a baseline requires, and the lookup of a machine's actual values.
 
 use baton_model::json::Json;
 use baton_model::mask::is_secret_key;
@@ -7,7 +7,8 @@ use baton_model::node::steps::is_for_children;
 use serde_json::{Deserializer, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Bytes by which serial numbers and the like move a setting between two machines of one model.
+/// How many bytes a setting's offset can differ between two machines of one model, because of
+/// serial numbers and the like.
 const NEAR: usize = 256;
 
 const SHAPE: &str =
@@ -18,9 +19,9 @@ pub(super) struct Wanted {
     pub(super) is_firmware: bool,
     pub(super) name: String,
     pub(super) value: String,
-    /// How its row begins in a node's table.
+    /// The JSON text that starts this value's row in a node's table.
     key: String,
-    /// Where the last table had it.
+    /// Offset of the row in the previously searched table.
     place: usize,
 }
 
@@ -37,7 +38,8 @@ fn is_password(name: &str) -> bool {
 }
 
 impl Wanted {
-    /// All that `extra.baseline` and the steps name; and the names of passwords, which are left out.
+    /// Returns all values that `extra.baseline` and the steps specify, and the names of the
+    /// password settings, which are left out.
     pub(super) fn all(
         mark: &Value,
         steps: &[Value],
@@ -84,14 +86,15 @@ impl Wanted {
         Ok((all.collect(), passwords))
     }
 
-    /// Its value in a node's table. The tables of 10,000 servers are 400 MB of compact JSON, so only this row is parsed, and the
-    /// search begins where the last table had it.
+    /// Returns the actual value in a node's table. The tables of 10,000 servers are 400 MB of
+    /// compact JSON, so only this row is parsed, and the search begins near the row's offset in the
+    /// previous table.
     pub(super) fn found_in(&mut self, table: &Json) -> Option<String> {
         let table = table.as_str();
         let search = |start: usize| {
             let rest = table.get(start..).filter(|rest| rest.contains(&self.key))?;
             let mut places = rest.match_indices(&self.key).map(|(at, _)| start + at);
-            // A quote within a text has a backslash before it.
+            // Skips matches inside strings, where a backslash precedes the quote.
             places.find(|at| table[..*at].ends_with(['{', ',']))
         };
         self.place = search(self.place.saturating_sub(NEAR)).or_else(|| search(0))?;
@@ -104,7 +107,8 @@ impl Wanted {
         })?)
     }
 
-    /// Whether this value is the wanted one. As in the step, a boolean may be written in either case.
+    /// Whether `found` is the required value. As in the BIOS step, booleans are compared
+    /// case-insensitively.
     pub(super) fn is(&self, found: &str) -> bool {
         found == self.value
             || matches!(found, "True" | "False") && found.eq_ignore_ascii_case(&self.value)

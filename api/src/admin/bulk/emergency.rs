@@ -17,7 +17,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// What `last_error` of an interrupted operation names as the reason.
+/// The reason given in `last_error` of an interrupted operation.
 const REASON: &str = "emergency power-off";
 
 /// With [`RETRY_AFTER`], enough for an election and a takeover.
@@ -58,7 +58,7 @@ async fn request(
     }
 }
 
-/// Why a power-off would do lasting damage.
+/// Returns the reason why a power-off could do lasting damage, if any.
 fn obstacle(node: &NodeRecord) -> Option<&'static str> {
     if node.disable_power_off {
         Some("disable_power_off is set: its BMC may not be able to switch it on again")
@@ -76,9 +76,9 @@ fn is_in_the_way(node: &NodeRecord) -> bool {
     })
 }
 
-/// If the work cannot be ended, the power request is refused and says why.
+/// Ends the work on the node. If that fails, the power request is later refused with the reason.
 async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), String> {
-    // Decided for the revision that is broken: a firmware job may begin at any moment.
+    // Evaluated on the exact revision whose lock is broken: a firmware job may begin at any moment.
     let may_break = |node: &NodeRecord| {
         is_in_the_way(node) && obstacle(node).is_none() && api.may_switch(&admin.ports.policy, node)
     };

@@ -24,7 +24,7 @@ pub(super) struct Refusal {
     pub(super) text: String,
 }
 
-/// See the module.
+/// Sends requests to the in-process Bare Metal API on behalf of the caller.
 #[derive(Clone)]
 pub(crate) struct Forwarder {
     api: PublicApi,
@@ -70,7 +70,7 @@ impl Forwarder {
         response
     }
 
-    /// Whether the caller is known, and may change the power state of this node.
+    /// Whether the caller is authenticated and may change the power state of this node.
     pub(super) fn may_switch(&self, policy: &Policy, node: &NodeRecord) -> bool {
         let action = "baremetal:node:set_power_state";
         let identity = self.head.extensions.get::<Identity>();

@@ -1,8 +1,9 @@
 //! `/admin/v1/bulk/{action}`: one action on all nodes of a selector, for the dashboard and for
 //! `baton power`.
 //!
-//! `GET` shows which nodes it would take. `POST` runs it, and reports each node in a line of JSON.
-//! When the client disconnects, no further node is started; only an emergency power-off goes on.
+//! `GET` previews the affected nodes. `POST` runs the action, and reports each node in a line of
+//! JSON. When the client disconnects, no further node is started; only an emergency power-off
+//! continues.
 
 mod emergency;
 mod forward;
@@ -85,7 +86,7 @@ pub(crate) fn is_authorized_by_api(path: &str) -> bool {
     matches!(action, Some(Ok(action)) if !matches!(action, Action::Sync))
 }
 
-/// The nodes that an action takes, by name.
+/// The nodes that an action affects, sorted by name.
 struct Plan {
     nodes: Vec<Arc<NodeRecord>>,
     /// Nodes in maintenance that are left out.
@@ -94,8 +95,8 @@ struct Plan {
 }
 
 impl Plan {
-    /// Somebody may have their hands in a machine in maintenance, so only its own name or an
-    /// emergency switches it.
+    /// A technician may be working inside a machine in maintenance, so it is switched only if the
+    /// selector names it explicitly, or by an emergency power-off.
     fn new(admin: &Admin, action: Action, select: &str) -> Result<Self, AdminError> {
         let (mut nodes, warning) = selected(admin, select)?;
         let all = nodes.len();
@@ -110,7 +111,7 @@ impl Plan {
         })
     }
 
-    /// Changes with the set of nodes.
+    /// Returns a hash of the set of nodes.
     fn digest(&self) -> String {
         let mut hash = Sha256::new();
         for node in &self.nodes {
@@ -151,7 +152,7 @@ struct BulkRequest {
     reason: Option<String>,
     #[serde(default = "default_at_once")]
     at_once: usize,
-    /// After one more, no further node is started.
+    /// Number of tolerated failures. Once it is exceeded, no further node is started.
     #[serde(default = "default_failures")]
     failures: usize,
 }
@@ -195,7 +196,8 @@ impl Run {
         }
     }
 
-    /// `lines` gets one line for each node and a last one, so it holds no more than the plan.
+    /// Runs the action on all nodes. `lines` gets one line per node and a summary, so the plan
+    /// bounds its size.
     async fn all(self, nodes: Vec<Arc<NodeRecord>>, lines: mpsc::UnboundedSender<Value>) {
         let is_emergency = self.action == Action::EmergencyOff;
         let (at_once, failures_max) = if is_emergency {

@@ -16,7 +16,8 @@ const LIMIT: Duration = Duration::from_secs(900);
 /// How often the local record is checked, which costs one lookup.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
-/// `planned` is the record when the action began, which may be long ago.
+/// Switches the machine and waits for the result. `planned` is the record from the start of the
+/// bulk action, which may be long ago.
 pub(super) async fn switch(
     admin: &Admin,
     api: &Forwarder,
@@ -54,8 +55,8 @@ pub(super) async fn send(
     sent.map(drop)
 }
 
-/// Waits until an accepted request has ended. The Bare Metal API says how: it reads behind a
-/// barrier, and shows `last_error` only to those who may see it.
+/// Waits until an accepted request has ended. The result comes from the Bare Metal API, because it
+/// reads behind a barrier and shows `last_error` only to authorized callers.
 pub(super) async fn outcome(
     admin: &Admin,
     api: &Forwarder,

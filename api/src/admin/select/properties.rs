@@ -1,4 +1,4 @@
-//! Generated fleets and selectors, compared with a plain model of what each word means.
+//! Property tests: generated fleets and selectors, compared with a simple model of each term.
 
 use super::*;
 use baton_model::ids::NodeId;
@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 const NOW: WallMs = WallMs(100_000);
 
-/// The definition of `*`, without regard to speed.
+/// Reference implementation of `*`, without regard to speed.
 fn glob(pattern: &[char], text: &[char]) -> bool {
     match pattern.split_first() {
         None => text.is_empty(),
@@ -27,7 +27,7 @@ fn matches(pattern: &str, text: &str) -> bool {
     glob(&chars(pattern), &chars(text))
 }
 
-/// Up to seven nodes. `name` has few letters, so that words often match.
+/// Generates up to seven nodes. The regex `name` has few letters, so that terms often match.
 fn fleet(name: &'static str) -> impl Strategy<Value = ClusterState> {
     let power = select(vec![None, Some(PowerState::On), Some(PowerState::Off)]);
     let node = (name, any::<u128>(), power, "[gh]{0,2}", 0..100_u64);
@@ -66,7 +66,7 @@ fn missing(state: &ClusterState, text: &str) -> Option<String> {
     expected.missing()
 }
 
-/// A word that is no name.
+/// A filter term, as opposed to a name.
 #[derive(Clone, Debug)]
 enum Condition {
     Power(&'static str, bool),
@@ -158,7 +158,7 @@ proptest! {
         for word in [id[..length].trim_end_matches('-'), &id[..8], &address] {
             prop_assert_eq!(chosen(&state, word), [node.id], "{}", word);
         }
-        // Their beginnings are not enough.
+        // Shorter prefixes must not match.
         for word in [&id[..7], "10.0.0.1"] {
             prop_assert_eq!(chosen(&state, word), [], "{}", word);
         }
@@ -177,7 +177,7 @@ proptest! {
         }
     }
 
-    /// A word that was dropped would leave a selector that chooses more.
+    /// Ignoring a term would make the selector match more nodes.
     #[test]
     fn every_word_counts_or_is_refused(word in "(age|power|state|group|owner|x)?[!=<>]{0,2}[^\\s]{1,6}") {
         if let Ok(selector) = Selector::parse(&word) {

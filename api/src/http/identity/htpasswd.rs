@@ -1,8 +1,9 @@
-//! A file of users and bcrypt hashes, and the memory of pairs that were checked.
+//! A file of users and bcrypt hashes, with a cache of checked pairs of user and password.
 //!
-//! bcrypt is slow on purpose (some 50 ms of a whole core), and clients poll. So each pair is checked once and remembered until
-//! the file changes, under a digest keyed by chance: neither memory nor a dump of it holds a password. Pairs that were never
-//! seen wait for their turn, few at a time from one address, so that nobody can keep others out by guessing passwords.
+//! bcrypt is slow on purpose (about 50 ms of a whole core), and clients poll. So each pair is
+//! checked once and cached until the file changes, under a digest with a random key: neither memory
+//! nor a core dump holds a password. Uncached pairs are queued, with a small limit per address, so
+//! that a password guesser cannot lock others out.
 
 use super::{Identity, Person};
 use crate::http::error::ApiError;
@@ -16,26 +17,30 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
-/// Most pairs remembered. When there are more, the wrong ones are forgotten; of the right ones there are never more than users.
+/// Maximum number of cached pairs. At the limit, wrong pairs are evicted; there is at most one
+/// correct pair per user.
 const PAIRS_MAX: usize = 1024;
 
-/// How often the file's time is looked at.
+/// How often the file's modification time is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Hashes checked at once. bcrypt takes a whole core each time, and wrong passwords must not take them all.
+/// Hashes checked at once. bcrypt takes a whole core each time, and wrong passwords must not take
+/// them all.
 const CHECKS_AT_ONCE: usize = 1;
 
-/// Unknown pairs of one address that may wait for a check. Somebody who guesses delays others by so many checks, 0.2 s. Services
-/// of one host are a few, and each has one pair.
+/// Uncached pairs from one address that may wait for a check. A password guesser delays others by
+/// this many checks, 0.2 s. One host runs few services, each with one pair.
 const WAITING_EACH: usize = 4;
 
-/// How long a check may wait for its turn: some hundred others, which is more than the hosts of one site after a restart.
+/// How long a check may wait in the queue: enough for a few hundred other checks, which is more
+/// than the hosts of one site after a restart.
 const TURN_WITHIN: Duration = Duration::from_secs(10);
 
-/// Longest password that bcrypt looks at (its key is 72 bytes with the final zero).
+/// Longest password that bcrypt uses (its key is 72 bytes with the final zero).
 const PASSWORD_BYTES_MAX: usize = 72;
 
-/// A hash that no password has, checked for unknown users so that they take as long as known ones.
+/// A hash that matches no password. It is checked for unknown users, so that they take as long as
+/// known users.
 const NOBODY: &str = "$2b$10$abcdefghijklmnopqrstuuoHBNVuN6hxCWqVOTBJ9lCn1sFD2xMEu";
 
 /// The users of one file.
@@ -51,7 +56,7 @@ pub(crate) struct Users {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct User {
     hash: String,
-    /// What he may do; everything if the line does not say.
+    /// The user's role; `None` allows everything.
     role: Option<String>,
 }
 
@@ -75,7 +80,8 @@ impl Users {
         }
     }
 
-    /// Who shows this pair; `None` if it is wrong. `from` is the caller's address, where it is known.
+    /// Returns the identity for this user and password; `None` if they are wrong. `from` is the
+    /// caller's address, if known.
     pub(super) async fn knows(
         &self,
         user: &str,
@@ -104,7 +110,8 @@ impl Users {
             .transpose()
     }
 
-    /// Asks bcrypt, when it is this check's turn. Without a hash the user is unknown and the answer no.
+    /// Waits in the queue, then verifies the password with bcrypt. Without a hash the user is
+    /// unknown and the result is `false`.
     async fn check(
         &self,
         password: &str,
@@ -121,8 +128,9 @@ impl Users {
         let turn = timeout(TURN_WITHIN, Arc::clone(&self.checks).acquire_owned());
         let turn = turn.await.map_err(|_| busy())?;
         let password = password.to_owned();
-        // Owned here: it is awaited at once. A blocking thread, because bcrypt would stall every other request. The turn goes
-        // along: a caller who hangs up does not end the check.
+        // The task is awaited immediately. It uses a blocking thread, because bcrypt would stall
+        // every other request. The permit moves into the task, because the check continues if the
+        // caller disconnects.
         let checking = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             let right = bcrypt::verify(&password, hash.as_deref().unwrap_or(NOBODY));
@@ -131,7 +139,7 @@ impl Users {
         Ok(checking.await.unwrap_or(false))
     }
 
-    /// One of the few places in the queue that an address has.
+    /// Takes one of the queue slots of an address; `None` if all are in use.
     fn place(&self, from: Option<IpAddr>) -> Option<OwnedSemaphorePermit> {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         waiting.retain(|_, places| places.available_permits() < WAITING_EACH);
@@ -186,7 +194,7 @@ impl Users {
     }
 }
 
-/// What counts as one address: a host has a whole /64 of IPv6.
+/// Returns the key for the per-address limit. An IPv6 host has a whole /64.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
@@ -194,7 +202,8 @@ fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Lines of `user:hash` or `user:hash:role`; empty ones and comments are skipped. The first line of a user counts.
+/// Lines of `user:hash` or `user:hash:role`; empty ones and comments are skipped. The first line of
+/// a user counts.
 fn parse(text: &str) -> HashMap<String, User> {
     let mut users = HashMap::new();
     for line in text.lines().map(str::trim) {
@@ -212,7 +221,8 @@ fn parse(text: &str) -> HashMap<String, User> {
     users
 }
 
-/// What a user of the file may do: with a role, what Ironic grants it in the scope of the system.
+/// Returns the identity of a user of the file. A role has the rights that Ironic grants it in
+/// system scope.
 fn identity(user: &str, role: Option<&str>) -> Result<Identity, ApiError> {
     let roles: &[&str] = match role {
         None | Some("admin") => return Ok(Identity::Admin(Some(user.into()))),
@@ -315,7 +325,7 @@ mod tests {
         for guess in guesses {
             guess.await.unwrap();
         }
-        // Once known it needs no place in the queue, and neither does the wrong one that somebody keeps sending.
+        // A cached pair needs no queue slot, whether it is right or wrong.
         let _all = users.checks.acquire().await.unwrap();
         assert!(is_right(&users, "me", "secret", None).await);
         assert!(!is_right(&users, "me", "guess 0", None).await);

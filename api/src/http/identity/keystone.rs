@@ -1,8 +1,8 @@
-//! Tokens of Keystone, checked by asking it.
+//! Validation of Keystone tokens.
 //!
-//! baton shows Keystone each token twice: as the one to check, and as its own. Keystone lets everybody check the token that he
-//! has, so baton needs no account there. What it says is remembered for a while, so a revoked token ends after
-//! `token_cache_time` at the latest.
+//! baton sends each token to Keystone twice: as the subject to validate, and as its own credential.
+//! Keystone lets every token validate itself, so baton needs no account there. Results are cached,
+//! so a revoked token stops working after `token_cache_time` at the latest.
 
 use super::Person;
 use crate::http::error::ApiError;
@@ -27,25 +27,25 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
-/// Tokens remembered. Each takes half a kilobyte.
+/// Maximum number of cached tokens. Each takes half a kilobyte.
 const KNOWN_MAX: usize = 10_000;
 /// Longest token. Keystone's own have 200 to 300 characters.
 const TOKEN_BYTES_MAX: usize = 8 << 10;
-/// Largest answer that is read, without its catalog.
+/// Maximum size of Keystone's response, which has no catalog.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 /// Tokens that Keystone checks for one conductor at the same time. It takes some 20 ms for each.
 const CHECKS_AT_ONCE: usize = 16;
-/// How long a caller waits for Keystone, his turn included.
+/// How long a caller waits for Keystone, including the time in the queue.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-/// Who has which token, and until when it is not checked again. By a digest, so that neither memory nor a dump of it holds a
-/// token.
+/// The user of each token and the expiry of the cache entry. Keyed by a digest, so that neither
+/// memory nor a core dump holds a token.
 type Known = HashMap<[u8; 32], (Arc<Person>, Instant)>;
 
 /// Checks tokens.
 pub(crate) struct Keystone {
     url: Box<str>,
-    /// Where callers are told to get tokens.
+    /// The `WWW-Authenticate` value, which names where to get tokens.
     challenge: Box<str>,
     cache_time: Duration,
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
@@ -120,7 +120,7 @@ impl Fields {
             project_name,
             project_domain_id,
             is_system: self.system.is_some_and(|system| system.all),
-            // Keystone says nothing where there is no such project.
+            // Keystone omits the field if no admin project is configured.
             is_outside_admin_project: self.is_admin_project == Some(false),
             roles: self.roles.into_iter().map(|role| role.name).collect(),
         }
@@ -129,12 +129,12 @@ impl Fields {
 
 impl Keystone {
     pub(super) fn new(section: &KeystoneSection, key: [u64; 4]) -> Self {
-        // It may name the version or not, as elsewhere in OpenStack.
+        // The URL may or may not include the version, as elsewhere in OpenStack.
         let url = section.auth_url.as_deref().unwrap_or_default();
         let url = url.trim_end_matches('/');
         let url = url.strip_suffix("/v3").unwrap_or(url);
         let public = section.www_authenticate_uri.as_deref().unwrap_or(url);
-        // A file that cannot be used has ended the start: see `Certificates::load`.
+        // An unusable file has already failed the startup: see `Certificates::load`.
         let trust = tls::client(section.cafile.as_deref(), section.insecure)
             .unwrap_or_else(|_| tls::trusting(RootCertStore::empty()));
         let connector = HttpsConnectorBuilder::new()
@@ -153,10 +153,10 @@ impl Keystone {
         }
     }
 
-    /// The caller with this token.
+    /// Returns the user of this token.
     ///
     /// # Errors
-    /// 401 for a token that is not valid (any more), 503 while Keystone does not say.
+    /// 401 for an invalid or expired token, 503 while Keystone is unavailable.
     pub(super) async fn person(
         &self,
         token: Option<&HeaderValue>,
@@ -210,7 +210,7 @@ impl Keystone {
         Ok(person)
     }
 
-    /// Asks Keystone; `None`: it is no valid token.
+    /// Validates the token with Keystone; `None` if it is invalid.
     async fn check(
         &self,
         token: &HeaderValue,

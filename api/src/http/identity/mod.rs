@@ -1,4 +1,4 @@
-//! Who is asking. The one place where a request gets its identity.
+//! Authentication: the only place where a request gets its identity.
 
 mod htpasswd;
 mod keystone;
@@ -14,27 +14,27 @@ use keystone::Keystone;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// The address at the other end of a request's connection, among its extensions.
+/// A request extension with the peer address of the connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Peer(pub(crate) IpAddr);
 
 /// The caller of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Identity {
-    /// Somebody without credentials, at a path that needs none.
+    /// An anonymous caller at a path that needs no credentials.
     Nobody,
-    /// May do everything; by name, where callers are told apart.
+    /// May do everything. Has the user name if authentication is enabled.
     Admin(Option<Box<str>>),
     /// May do what policy grants.
     Person(Arc<Person>),
 }
 
-/// What Keystone says of a caller.
+/// The attributes of a caller, as in a Keystone token.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Person {
     pub(crate) user_id: Option<Box<str>>,
     pub(crate) user_name: Option<Box<str>>,
-    /// The domain that his account is in.
+    /// The domain of the user's account.
     pub(crate) user_domain_id: Option<Box<str>>,
     /// The domain that the token is for, if it is for one.
     pub(crate) domain_id: Option<Box<str>>,
@@ -43,14 +43,15 @@ pub(crate) struct Person {
     pub(crate) project_name: Option<Box<str>>,
     pub(crate) project_domain_id: Option<Box<str>>,
     pub(crate) is_system: bool,
-    /// The cloud has a project for administrators, and this is another one (`[resource]admin_project_name` of Keystone).
+    /// The cloud has a project for administrators, and this is another one
+    /// (`[resource]admin_project_name` of Keystone).
     pub(crate) is_outside_admin_project: bool,
-    /// With those that they imply.
+    /// Includes implied roles.
     pub(crate) roles: Vec<Box<str>>,
 }
 
 impl Identity {
-    /// The project that the caller works for.
+    /// Returns the project that the caller's token is scoped to.
     pub(crate) fn project(&self) -> Option<Box<str>> {
         match self {
             Self::Nobody | Self::Admin(_) => None,
@@ -58,7 +59,7 @@ impl Identity {
         }
     }
 
-    /// For logs and history; `None` where nobody is told apart.
+    /// Returns the user name for logs and history; `None` without authentication.
     pub(crate) fn user(&self) -> Option<Box<str>> {
         match self {
             Self::Nobody => None,
@@ -68,14 +69,14 @@ impl Identity {
     }
 }
 
-/// [`Auth`] at work.
+/// The runtime state of the configured [`Auth`] method.
 pub(crate) enum AuthStrategy {
     NoAuth,
     HttpBasic(Box<Users>),
     Keystone(Box<Keystone>),
 }
 
-/// The realm that clients are asked for.
+/// The challenge for HTTP Basic.
 const REALM: &str = "Basic realm=\"Baremetal API\"";
 
 impl AuthStrategy {
@@ -87,7 +88,7 @@ impl AuthStrategy {
         }
     }
 
-    /// The identity behind a request, before anything else about it is looked at.
+    /// Authenticates a request. This precedes all other checks.
     pub(crate) async fn identify(&self, request: &Parts) -> Result<Identity, ApiError> {
         match self {
             Self::NoAuth => Ok(Identity::Admin(None)),
@@ -116,7 +117,7 @@ fn unauthorized(text: &'static str) -> ApiError {
     ApiError::basic_auth(StatusCode::UNAUTHORIZED, text).challenging(REALM)
 }
 
-/// Paths that need no credentials; only with the version in front.
+/// Whether a path needs no credentials. The forms without `/v1` are not public.
 pub(crate) fn is_public(path: &str) -> bool {
     let path = path.strip_suffix('/').unwrap_or(path);
     let path = path
@@ -150,8 +151,9 @@ fn credentials(header: &[u8]) -> Result<(String, String), ApiError> {
     Ok((user.to_owned(), password.to_owned()))
 }
 
-/// The user that a proxy or middleware in front of baton authenticated (`X-User-Name`, as keystonemiddleware sets it). Good for
-/// telling callers apart and for nothing that needs proof: without such a proxy, anybody may send the header.
+/// Returns the user that a proxy or middleware in front of baton authenticated (`X-User-Name`, as
+/// keystonemiddleware sets it). Use it to distinguish callers, never to authorize: without such a
+/// proxy, any client can send the header.
 pub(crate) fn forwarded_user(request: &Parts) -> Option<Box<str>> {
     let name = request.headers.get("x-user-name")?.to_str().ok()?;
     Some(name.into())

@@ -1,21 +1,21 @@
-//! Why somebody may do something, or not: his rule with the answer to each of its parts.
+//! Explains a policy decision: the rule, with the result of each of its parts.
 
 use super::language::{Check, Operand};
 use super::{Asking, Belonging, OF_AGENTS, Person, Policy};
 use baton_config::nearest;
 
-/// Somebody who wants to do something.
+/// A hypothetical request whose policy decision is to be explained.
 #[derive(Clone, Debug, Default)]
 pub struct Case {
-    /// Such as `baremetal:node:get`.
+    /// The policy action, such as `baremetal:node:get`.
     pub action: String,
-    /// What he is called in Keystone.
+    /// The user's name in Keystone.
     pub user: Option<String>,
-    /// The domain of his account. None: `default`.
+    /// The domain of the user's account; `default` if `None`.
     pub user_domain: Option<String>,
-    /// His roles, with those that they imply.
+    /// The user's roles, including implied roles.
     pub roles: Vec<String>,
-    /// The project of his token; none for the system.
+    /// The project of the user's token; `None` for system scope.
     pub project: Option<String>,
     /// The owner of the node, allocation or runbook.
     pub owner: Option<String>,
@@ -24,7 +24,8 @@ pub struct Case {
 }
 
 impl Policy {
-    /// The verdict, and the rule that leads to it. Each part of the rule stands in a line, with its answer.
+    /// Returns the verdict and the rule that leads to it, with one line and result for each part of
+    /// the rule.
     ///
     /// # Errors
     /// There is no such action.
@@ -46,7 +47,7 @@ impl Policy {
             user_domain_id: text(&case.user_domain).or_else(|| Some("default".into())),
             project_id: text(&case.project),
             project_name: text(&case.project),
-            // Projects are named here, and the default rules ask for this domain only.
+            // A case gives only a project name, and the default rules check only for this domain.
             project_domain_id: case.project.as_ref().map(|_| "default".into()),
             is_system: case.project.is_none(),
             roles: case.roles.iter().map(|role| role.as_str().into()).collect(),

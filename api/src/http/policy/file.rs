@@ -1,6 +1,7 @@
-//! All rules: the built-in ones, and in their place those of the site's policy file.
+//! The policy: the built-in rules, overridden by the site's policy file.
 //!
-//! A rule that baton does not use or cannot judge protects nothing, though its author believes so. So baton does not start with it.
+//! A rule that baton does not use or cannot evaluate would give a false sense of protection, so
+//! baton refuses to start with such a rule.
 
 use super::language::{Check, DEPTH_MAX, Operand, Rules, constant, parse};
 use super::rules::{ACTIONS, OF_CALLERS, OF_RESOURCES, OF_STEPS, SHARED, WITHOUT_EFFECT};
@@ -9,10 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Checks in one rule, with those of the rules that it refers to. Ironic's own have up to 30; this many take 0.1 ms.
+/// Checks in one rule, with those of the rules that it refers to. Ironic's own have up to 30; this
+/// many take 0.1 ms.
 const PARTS_MAX: usize = 5000;
 
-/// Who may do what, by the name of the action.
+/// The access rules, by action name.
 #[derive(Clone, Debug)]
 pub struct Policy {
     pub(super) rules: Arc<Rules>,
@@ -47,7 +49,7 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// The rules of `[oslo_policy]policy_file`, and the built-in ones for what is not in it.
+    /// Loads `[oslo_policy]policy_file`; built-in rules apply to the actions that it omits.
     ///
     /// # Errors
     /// The file cannot be read, or one of its rules cannot be applied.
@@ -61,7 +63,7 @@ impl Policy {
         })
     }
 
-    /// Rules of the file that are valid and change nothing.
+    /// Returns warnings about rules of the file that are valid but have no effect.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings
@@ -72,7 +74,7 @@ impl Policy {
         Self::with(&text)
     }
 
-    /// The built-in rules, with those of a YAML text in their place.
+    /// Returns the built-in rules, overridden by the rules in a YAML text.
     pub(super) fn with(text: &str) -> Result<Self, String> {
         // A file that has only comments is an empty one.
         let given: Option<BTreeMap<Box<str>, Option<String>>> =
@@ -101,7 +103,7 @@ impl Policy {
         for name in rules.keys() {
             measure(&rules, name, &mut Vec::new(), &mut known)?;
         }
-        // What no action is called is there for other rules.
+        // A name that is not an action is fine if another rule refers to it.
         for rule in rules.values() {
             rule.each(&mut |part| {
                 if let Check::Rule(name) = part {
@@ -140,7 +142,7 @@ fn is_of_step(name: &str) -> bool {
     parts.is_some_and(|(interface, step)| !interface.is_empty() && !step.is_empty())
 }
 
-/// Refuses a rule that asks for what baton knows of nobody, or of nothing.
+/// Rejects a rule that uses an attribute of callers or resources that baton does not provide.
 fn check_facts(rule: &Check) -> Result<(), String> {
     let mut wrong = None;
     rule.each(&mut |part| {
@@ -165,7 +167,8 @@ fn check_facts(rule: &Check) -> Result<(), String> {
     wrong.map_or(Ok(()), Err)
 }
 
-/// How deep a rule refers to others, and how many checks it has with theirs. `above`: the rules that lead to it.
+/// Returns the depth of a rule's references, and its number of checks including those of referenced
+/// rules. `above` is the chain of rules that leads to this rule.
 fn measure<'a>(
     rules: &'a Rules,
     name: &'a str,

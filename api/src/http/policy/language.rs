@@ -1,15 +1,17 @@
-//! The language of oslo.policy, in which a rule says who may do something: `role:member and project_id:%(node.owner)s`.
+//! The rule language of oslo.policy, as in `role:member and project_id:%(node.owner)s`.
 //!
-//! Words are joined by `and`, `or` and `not`, with brackets; `and` binds closer. `@` is everybody and `!` nobody. `rule:name` is
-//! another rule. Otherwise the part before the colon names something of the caller, and the part after it is its value, or
-//! `%(name)s` for something of the resource. In quotes the part before the colon stands for itself, and so does `True`. `None` is
-//! what is not there, such as the project of a token for the system.
+//! Checks are combined with `and`, `or`, `not` and parentheses; `and` binds tighter than `or`. `@`
+//! allows everybody and `!` nobody. `rule:name` refers to another rule. Otherwise the part before
+//! the colon names an attribute of the caller, and the part after it is a value, or `%(name)s` for
+//! an attribute of the resource. A quoted left side is a literal, and so is `True`. `None` means an
+//! absent value, such as the project of a system-scoped token.
 //!
-//! oslo.policy takes what it does not know for a "no", which `not` makes a "yes". Here it stays unknown, and allows nothing.
+//! oslo.policy treats an unknown attribute as false, which `not` turns into true. Here the result
+//! stays unknown, and allows nothing.
 
 use std::collections::BTreeMap;
 
-/// Rules that refer to each other. The built-in ones go three deep.
+/// Maximum depth of references between rules. The built-in rules go three deep.
 pub(super) const DEPTH_MAX: usize = 16;
 
 /// Brackets and `not` inside each other in one rule. Ironic's own go two deep.
@@ -26,26 +28,26 @@ pub(super) enum Check {
     Equal { of_caller: Box<str>, value: Operand },
 }
 
-/// What something of the caller is compared with.
+/// The value that an attribute of the caller is compared with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Operand {
     Text(Box<str>),
-    /// Something of the resource.
+    /// An attribute of the resource.
     Resource(Box<str>),
 }
 
-/// What is known under a name of a caller or a resource.
+/// The value of an attribute of a caller or resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fact<'a> {
-    /// Nobody has said.
+    /// The value is not known.
     Unknown,
-    /// There is none.
+    /// The attribute is known to have no value.
     Nothing,
     Is(&'a str),
 }
 
 impl<'a> Fact<'a> {
-    /// What a rule means by this text.
+    /// Interprets a literal in a rule.
     fn of(text: &'a str) -> Self {
         if text == "None" {
             Self::Nothing
@@ -55,22 +57,22 @@ impl<'a> Fact<'a> {
     }
 }
 
-/// What rules can ask about a caller.
+/// The attributes of a caller that rules can check.
 pub(super) trait Caller {
-    /// What is known of him under this name.
+    /// Returns the caller's attribute with this name.
     fn fact(&self, name: &str) -> Fact<'_>;
 
-    /// Whether he has this role, in any case of its letters.
+    /// Whether the caller has this role, ignoring case.
     fn has_role(&self, role: &str) -> bool;
 }
 
-/// What is known of a resource, by the names that rules use. Nothing is known of a name that is missing.
+/// The attributes of a resource, by the names that rules use. A missing name is unknown.
 pub(super) type Resource = BTreeMap<&'static str, Option<String>>;
 
 /// All rules by their names.
 pub(super) type Rules = BTreeMap<Box<str>, Check>;
 
-/// Reads a rule. The error is fit to follow the rule's name.
+/// Parses a rule. The error message is worded to follow the rule's name.
 pub(super) fn parse(text: &str) -> Result<Check, String> {
     if text.is_empty() {
         return Ok(Check::Always(true));
@@ -167,7 +169,8 @@ fn operand(text: &str) -> Result<Operand, String> {
     }
 }
 
-/// A word that stands for itself and not for something of the caller: `'member'` or `True`.
+/// Returns the value of a literal such as `'member'` or `True`; `None` if the word names an
+/// attribute.
 pub(super) fn constant(word: &str) -> Option<&str> {
     let quoted = |quote: char| word.strip_prefix(quote)?.strip_suffix(quote);
     let named = || ["True", "False", "None"].contains(&word).then_some(word);
@@ -175,7 +178,7 @@ pub(super) fn constant(word: &str) -> Option<&str> {
 }
 
 impl Check {
-    /// Shows the rule and each of its parts, without those of other rules.
+    /// Visits the rule and each of its parts, without following references to other rules.
     pub(super) fn each<'a>(&'a self, visit: &mut dyn FnMut(&'a Self)) {
         visit(self);
         match self {
@@ -189,7 +192,7 @@ impl Check {
         }
     }
 
-    /// Whether the caller may; `None` if it depends on something unknown.
+    /// Whether the rule allows the caller; `None` if that depends on an unknown attribute.
     pub(super) fn judge(
         &self,
         rules: &Rules,
@@ -241,7 +244,7 @@ impl Check {
                     matches!(value, Operand::Resource(_)) && constant(of_caller).is_none();
                 match (has, wanted) {
                     (_, Fact::Is(role)) if &**of_caller == "role" => Some(caller.has_role(role)),
-                    // Whoever has no project does not own what belongs to nobody.
+                    // A caller without a project does not own a resource without an owner.
                     (Fact::Nothing, _) if is_of_both => Some(false),
                     (Fact::Unknown, _) | (_, Fact::Unknown) => None,
                     (has, wanted) => Some(has == wanted),
@@ -316,7 +319,7 @@ mod tests {
                 "{text}"
             );
         }
-        // Somebody without a domain is not the owner of what has none.
+        // A caller without a domain does not own a resource without an owner.
         assert_eq!(judge("domain_id:%(node.owner)s", None), Some(false));
         assert_eq!(judge("None:%(node.owner)s", None), Some(true));
     }
@@ -334,7 +337,7 @@ mod tests {
         ] {
             assert_eq!(judge(text, None), None, "{text}");
         }
-        // It does not matter where the rest decides.
+        // An unknown attribute does not matter if the other checks decide the result.
         assert_eq!(judge("role:member or user_name:eve", None), Some(true));
         assert_eq!(judge("role:admin and not user_name:eve", None), Some(false));
     }
@@ -359,7 +362,7 @@ mod tests {
         }
     }
 
-    /// Rules of every shape, each with a caller and the owner of a node, drawn from a fixed seed.
+    /// Generates random rules from a fixed seed, each with a caller and the owner of a node.
     fn cases(count: usize) -> Vec<serde_json::Value> {
         const CHECKS: [&str; 12] = [
             "'p1':%(node.owner)s",

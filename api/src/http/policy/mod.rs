@@ -1,9 +1,10 @@
-//! Who may do what. The one place where a request is allowed or refused.
+//! Authorization: the only place where a request is allowed or refused.
 //!
-//! A request is judged when it is routed. If its caller may do it to some nodes only, [`Access`] goes with the call, and
-//! whoever finds a node or something that belongs to one asks it.
+//! The policy is evaluated when a request is routed. If the caller may perform the action only on
+//! some nodes, [`Access`] records that, and the code that looks up a node or one of its resources
+//! checks again.
 //!
-//! What is not known of a caller or a resource allows nothing, whatever the rule makes of it.
+//! An unknown attribute of a caller or resource never grants access, not even under `not`.
 
 mod explain;
 mod file;
@@ -24,7 +25,7 @@ use std::sync::Arc;
 /// A policy name, as in `baremetal:node:get`; each route of the table names one.
 pub(crate) type Action = &'static str;
 
-/// Actions that no rule is for.
+/// The action of routes that need no authorization.
 pub(crate) const PUBLIC: Action = "public";
 
 /// Actions of the deploy agents, which need no identity.
@@ -37,17 +38,17 @@ const OF_AGENTS: [Action; 3] = [
 /// The rule for seeing a node, and what belongs to it.
 const SEE: Action = "baremetal:node:get";
 
-/// Who may see all fields of a node. For others, some fields have rules of their own.
+/// The rule for seeing all fields of a node. For other callers, some fields have their own rules.
 const ALL_FIELDS: Action = "baremetal:node:get:filter_threshold";
 
-/// Who may see how a machine reaches its volumes.
+/// The rule for seeing the properties of volume targets.
 pub(crate) const TARGETS: Action = "baremetal:volume:view_target_properties";
 
-/// Whose something is, in the names that rules use.
+/// The ownership of a resource, as the attributes that rules use.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Belonging {
     facts: Resource,
-    /// The rule for seeing it. None: whoever may do something to all of its kind sees it.
+    /// The rule for seeing the resource. If `None`, every caller who is allowed the action sees it.
     see: Option<Action>,
 }
 
@@ -62,7 +63,7 @@ impl Belonging {
         }
     }
 
-    /// What is no project's, such as a chassis.
+    /// For a resource that no project can own, such as a chassis.
     pub(crate) const fn nobodys() -> Self {
         Self {
             facts: Resource::new(),
@@ -70,12 +71,12 @@ impl Belonging {
         }
     }
 
-    /// What belongs to a node that is not known.
+    /// For a node whose owner and lessee are not known.
     pub(crate) fn unknown() -> Self {
         Self::of(SEE, [])
     }
 
-    /// A node with this owner and lessee, or what belongs to it.
+    /// For a node with this owner and lessee, or one of its resources.
     pub(crate) fn to(owner: Option<&str>, lessee: Option<&str>) -> Self {
         Self::of(SEE, [("node.owner", owner), ("node.lessee", lessee)])
     }
@@ -93,7 +94,7 @@ impl Belonging {
         Self::of("baremetal:runbook:get", known)
     }
 
-    /// Something new that a project makes, whatever it is.
+    /// For a new resource of any kind that `project` creates.
     pub(crate) fn made_by(project: Option<&str>) -> Self {
         let known = [
             ("node.owner", project),
@@ -106,23 +107,23 @@ impl Belonging {
     }
 }
 
-/// What the caller of a request may do.
+/// The permissions of a request's caller.
 #[derive(Clone, Debug)]
 pub(crate) struct Access {
     /// `None`: everything is allowed.
     person: Option<(Arc<Person>, Policy)>,
-    /// The request may touch some things only.
+    /// The action is allowed only on some resources.
     is_limited: bool,
-    /// Some fields may not be for him.
+    /// Some fields may be hidden from the caller.
     is_kept_from: bool,
-    /// It is the compute service.
+    /// The caller is Nova.
     is_compute: bool,
     action: Action,
-    /// What is as good, for what is his.
+    /// An alternative action that suffices for the caller's own resources.
     or: Option<Action>,
 }
 
-/// Somebody who asks for something.
+/// The caller as policy rules see it.
 struct Asking<'a> {
     person: &'a Person,
     is_public_api: bool,
@@ -133,12 +134,12 @@ impl Caller for Asking<'_> {
         let person = self.person;
         let flag = |is_on| Some(if is_on { "True" } else { "False" });
         let (known, otherwise) = match name {
-            // Everybody has these.
+            // Every caller has these attributes.
             "user_id" => (person.user_id.as_deref(), Fact::Unknown),
             "user_domain_id" => (person.user_domain_id.as_deref(), Fact::Unknown),
             "is_admin_project" => (flag(!person.is_outside_admin_project), Fact::Unknown),
             "is_public_api" => (flag(self.is_public_api), Fact::Unknown),
-            // A token is for one of these.
+            // A token has only one of these scopes.
             "domain_id" => (person.domain_id.as_deref(), Fact::Nothing),
             "project_id" => (person.project_id.as_deref(), Fact::Nothing),
             "project_name" => (person.project_name.as_deref(), Fact::Nothing),
@@ -156,7 +157,8 @@ impl Caller for Asking<'_> {
 }
 
 impl Policy {
-    /// Whether somebody may do something to this; `None` if that depends on whose it is.
+    /// Whether `person` may perform `action` on the resource; `None` if that depends on an unknown
+    /// attribute, such as the owner.
     fn judge(&self, person: &Person, action: &str, of: &Belonging) -> Option<bool> {
         let asking = Asking {
             person,
@@ -174,7 +176,8 @@ fn denied(action: &str) -> ApiError {
     )
 }
 
-/// What a project may do to what is its own, or to a list of that, where it may not do the same to everything.
+/// Returns the variant of an action that is restricted to a project's own resources, if there is
+/// one.
 fn to_ones_own(action: Action) -> Option<Action> {
     Some(match action {
         "baremetal:node:create" => "baremetal:node:create:self_owned_node",
@@ -189,14 +192,14 @@ fn to_ones_own(action: Action) -> Option<Action> {
     })
 }
 
-/// How somebody's right to do something can depend on whose it is.
+/// How the permission for an action depends on ownership.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Concerns {
-    /// Something new, which will be his.
+    /// The action creates a resource that the caller will own.
     New,
-    /// What is there. Whoever finds it asks again.
+    /// The action is on an existing resource, and is checked again after the lookup.
     Owned,
-    /// What is no project's.
+    /// The action is on a resource that no project can own.
     Nobodys,
 }
 
@@ -212,10 +215,10 @@ fn concerns(action: Action) -> Concerns {
 }
 
 impl Access {
-    /// Judges a request.
+    /// Evaluates the policy for a request.
     ///
     /// # Errors
-    /// 403 with Ironic's text, where the caller may do it to nothing.
+    /// 403 with Ironic's text if the caller may not perform the action on any resource.
     pub(crate) fn new(
         policy: &Policy,
         identity: &Identity,
@@ -285,12 +288,12 @@ impl Access {
         }
     }
 
-    /// The same for a caller who is the compute service, or not.
+    /// Sets whether the caller is Nova.
     pub(crate) fn of_compute(self, is_compute: bool) -> Self {
         Self { is_compute, ..self }
     }
 
-    /// Whether the compute service asks.
+    /// Whether the caller is Nova.
     pub(crate) const fn is_compute(&self) -> bool {
         self.is_compute
     }
@@ -301,12 +304,12 @@ impl Access {
         person.is_some_and(|(person, _)| person.roles.iter().any(|role| &**role == "service"))
     }
 
-    /// Whether the caller may do it to some things only.
+    /// Whether the action is allowed only on some resources.
     pub(crate) const fn is_limited(&self) -> bool {
         self.is_limited
     }
 
-    /// Whether some fields may look different to the caller.
+    /// Whether some fields may be hidden or altered for the caller.
     pub(crate) const fn is_kept_from_fields(&self) -> bool {
         self.is_kept_from || self.is_compute
     }
@@ -316,7 +319,7 @@ impl Access {
         self.check_also(ALL_FIELDS, of).is_ok()
     }
 
-    /// Whether the caller may know that this exists. `of` is only asked where it matters.
+    /// Whether the caller may know that the resource exists. `of` is called only if needed.
     pub(crate) fn sees(&self, of: impl FnOnce() -> Belonging) -> bool {
         if !self.is_limited {
             return true;
@@ -325,10 +328,11 @@ impl Access {
         of.see.is_none_or(|see| self.check_also(see, || of).is_ok())
     }
 
-    /// The project that owns what a limited caller makes; `None` for others.
+    /// Returns the project that owns the resources that a limited caller creates; `None` for other
+    /// callers.
     ///
     /// # Errors
-    /// 403 for a limited caller without a project: his token is for a domain.
+    /// 403 for a limited caller without a project, which has a domain-scoped token.
     pub(crate) fn project(&self) -> Result<Option<&str>, ApiError> {
         match &self.person {
             Some((person, _)) if self.is_limited => match person.project_id.as_deref() {
@@ -339,13 +343,14 @@ impl Access {
         }
     }
 
-    /// The project that the caller works for.
+    /// Returns the project that the caller's token is scoped to.
     pub(crate) fn project_of_caller(&self) -> Option<&str> {
         let (person, _) = self.person.as_ref()?;
         person.project_id.as_deref()
     }
 
-    /// Refuses what the caller may not do to this, which he sees.
+    /// Checks that the caller may perform the request's action on a resource that is visible to the
+    /// caller.
     pub(crate) fn check(&self, of: impl FnOnce() -> Belonging) -> Result<(), ApiError> {
         if !self.is_limited {
             return Ok(());
@@ -358,7 +363,7 @@ impl Access {
         }
     }
 
-    /// The same for another action, which is part of the request.
+    /// Checks an additional action that is part of the request.
     pub(crate) fn check_also(
         &self,
         action: &str,
@@ -372,7 +377,7 @@ impl Access {
         }
     }
 
-    /// The same for a step of a flow, which has a rule only where the site's file gives it one.
+    /// Checks the rule for a deploy, clean or service step, if the site's policy file has one.
     pub(crate) fn check_step(
         &self,
         step: &str,

@@ -1,11 +1,12 @@
-//! The referee of the tests: the libraries that Ironic asks, and its own rules, from `scripts/setup`.
+//! The reference implementation for tests: Ironic's policy libraries and rules, installed by
+//! `scripts/setup`.
 
 use serde_json::Value;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// What `tests/policy_referee.py` says.
+/// Runs `tests/policy_referee.py` with JSON input, and returns its output.
 pub(super) fn ask(arguments: &[&str], question: &Value) -> Value {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut referee = Command::new(root.join("../.venv/bin/python3"))

@@ -1,9 +1,11 @@
-//! The rules of Ironic 39 (`ironic/common/policy.py`), in groups, and the facts that they can ask for.
+//! The rules of Ironic 39 (`ironic/common/policy.py`), in groups, and the attributes that rules can
+//! check.
 //!
 //! Projects see and use the nodes that they own or lease, and their own allocations and runbooks.
 
-/// What rules can ask about a caller: what Keystone says of a token (`oslo_context/context.py`, `to_policy_values`), but for the
-/// second token that a service can send along, which baton does not read.
+/// The caller attributes that rules can check: those of a Keystone token
+/// (`oslo_context/context.py`, `to_policy_values`), except for the additional service token, which
+/// baton does not read.
 pub(super) const OF_CALLERS: &[&str] = &[
     "role",
     "user_id",
@@ -18,7 +20,8 @@ pub(super) const OF_CALLERS: &[&str] = &[
     "is_public_api",
 ];
 
-/// What rules can ask about a resource. The last is an option of Ironic that baton does not have, as it is by default there.
+/// The resource attributes that rules can check. The last is an Ironic option that baton does not
+/// have; it is treated as in Ironic's default configuration.
 pub(super) const OF_RESOURCES: &[&str] = &[
     "node.owner",
     "node.lessee",
@@ -28,10 +31,11 @@ pub(super) const OF_RESOURCES: &[&str] = &[
     "config.service_project_name",
 ];
 
-/// Begins the names of rules for single steps. There are none by default, and then everybody may run the step who may run steps.
+/// Prefix of the rules for single steps. By default there are none, and any caller who may run
+/// steps may run every step.
 pub(super) const OF_STEPS: &str = "baremetal:step:execute:";
 
-/// Rules of Ironic that baton does not ask, and why.
+/// Rules of Ironic that baton does not evaluate, with the reason.
 pub(super) const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("show_password", "baton never shows passwords"),
     ("show_instance_secrets", "baton never shows passwords"),
@@ -62,7 +66,7 @@ pub(super) const SHARED: &[(&str, &str)] = &[
     ("public_api", "is_public_api:True"),
     ("show_password", "!"),
     ("show_instance_secrets", "!"),
-    // Everybody who administers a domain can create a project of this name in it.
+    // Any domain administrator can create a project of this name, so the domain is checked too.
     (
         "service_role",
         "role:service and project_name:service and project_domain_id:default",
@@ -73,7 +77,7 @@ pub(super) const SHARED: &[(&str, &str)] = &[
         "system_member",
         "role:member and system_scope:all or rule:service_role",
     ),
-    // Whoever uses all nodes, and does not manage the fleet.
+    // Callers who may use all nodes, but not administer the fleet.
     ("system_user", "rule:system_member or rule:system_service"),
     (
         "system_reader",
@@ -172,7 +176,8 @@ pub(super) const ACTIONS: &[(&str, &[&str])] = &[
         "rule:system_reader or role:service or True:%(runbook.public)s or project_id:%(runbook.owner)s and role:reader",
         &["runbook:get"],
     ),
-    // Also for members, as Ironic's manual says (`doc/source/admin/runbooks.rst`). Its own rule leaves them out.
+    // Also for members, as Ironic's manual says (`doc/source/admin/runbooks.rst`). Ironic's own
+    // rule omits them.
     (
         "rule:system_member or role:service or role:member and (True:%(runbook.public)s or project_id:%(runbook.owner)s)",
         &["runbook:use"],
@@ -318,7 +323,8 @@ pub(super) const ACTIONS: &[(&str, &[&str])] = &[
         "rule:system_user or rule:owner_manager or rule:lessee_manager",
         &["volume:create", "volume:delete"],
     ),
-    // Not in Ironic. They are asked only for callers who act for a project (`resource/authority.rs`).
+    // Not in Ironic. These are checked only for callers who act for a project
+    // (`resource/authority.rs`).
     (
         "rule:system_user",
         &["reserved:switch", "reserved:conductor", "reserved:uuid"],

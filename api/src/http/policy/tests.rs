@@ -1,4 +1,4 @@
-//! Who gets what by the default rules, and by those of files.
+//! Tests of the default rules and of policy files.
 
 use super::*;
 use std::collections::BTreeMap;
@@ -16,7 +16,8 @@ fn person(roles: &[&str], project: Option<&str>) -> Identity {
     }))
 }
 
-/// `free`: to everything, `own`: to his, `lent`: to what he leases too, `no`: to nothing.
+/// Returns the nodes on which the action is allowed: `free` all, `own` owned, `lent` owned or
+/// leased, `no` none.
 fn verdict(identity: &Identity, action: Action) -> &'static str {
     let Ok(access) = Access::new(&Policy::default(), identity, action) else {
         return "no";
@@ -95,7 +96,7 @@ fn whoever_has_no_project_makes_nothing_for_one() {
     }
 }
 
-/// What is allowed by rules of a file.
+/// Whether the policy file `rules` allows the action on a node with this owner.
 fn allowed(rules: &str, identity: &Identity, action: Action, owner: Option<&str>) -> bool {
     let policy = Policy::with(rules).expect(rules);
     let access = Access::new(&policy, identity, action);
@@ -130,7 +131,7 @@ fn a_rule_about_the_owner_holds_for_those_who_see_everything() {
             false,
             true,
         ),
-        // Nothing of a runbook is known of a node.
+        // A node has no runbook attributes, so they are unknown.
         (
             "role:member and not project_id:%(runbook.owner)s",
             &ours,
@@ -180,7 +181,7 @@ fn agents_can_be_kept_out() {
 /// Rules of baton that allow more than Ironic's, with the reason in `rules.rs`.
 const WIDER: [&str; 1] = ["baremetal:runbook:use"];
 
-/// The referee is the Ironic of `scripts/setup`.
+/// Compares with the Ironic that `scripts/setup` installs.
 #[test]
 fn the_default_rules_are_those_of_ironic() {
     let admin = ["admin", "manager", "member", "reader"];

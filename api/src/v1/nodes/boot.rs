@@ -1,4 +1,5 @@
-//! What a node boots from, and how: `…/management/boot_device`, `…/states/boot_mode`, `…/states/secure_boot`.
+//! What a node boots from, and how: `…/management/boot_device`, `…/states/boot_mode`,
+//! `…/states/secure_boot`.
 
 use super::states_location;
 use crate::cluster::{Cluster, Handle};
@@ -9,8 +10,8 @@ use baton_model::machine::{self, Answer, BmcCommand, BootDevice, BootMode, BootO
 use baton_model::node::boot;
 use serde_json::json;
 
-/// `GET …/boot_device`: what the BMC says, without waiting for the node's lock. The fake interface always says the same, and
-/// one without a say says nothing.
+/// `GET …/boot_device`: reads from the BMC without waiting for the node's lock. The `fake`
+/// interface returns a constant, and `noop` returns nulls.
 pub(crate) async fn device(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = cluster.node(&call).await?;
@@ -38,7 +39,7 @@ pub(crate) async fn supported(cluster: Handle, call: Call) -> Result<Reply, ApiE
     Ok(Reply::of(&json!({ "supported_boot_devices": words })))
 }
 
-/// `PUT …/boot_device`: answered once the BMC has taken it.
+/// `PUT …/boot_device`: responds once the BMC has accepted the setting.
 pub(crate) async fn set_device(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["boot_device", "persistent"])?;
     let word = arguments.text("boot_device")?;
@@ -82,7 +83,7 @@ pub(crate) async fn set_secure(cluster: Handle, call: Call) -> Result<Reply, Api
     start(&cluster, &call, BmcCommand::SetSecureBoot(on)).await
 }
 
-/// Hands over work that goes on after the answer.
+/// Starts a BMC command that continues after the 202 response.
 async fn start(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<Reply, ApiError> {
     let node = cluster.node(call).await?;
     cluster.send(call, &node, command).await?;

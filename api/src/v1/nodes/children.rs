@@ -6,7 +6,7 @@ use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use serde_json::json;
 
-/// Lists them.
+/// Handles `GET /v1/nodes/{node}/children`.
 pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = cluster.node(&call).await?.id;

@@ -16,7 +16,7 @@ use baton_model::port::console::{ConsoleAnswer, ConsoleRequest, Cursor, KEYS_MAX
 use baton_model::port::node::{NodeAnswer, NodeRequest};
 use serde_json::{Value, json};
 
-/// Any conductor may get the node, so all have to know serial consoles.
+/// Checks that all conductors support serial consoles, because any of them may take over the node.
 fn check_level(cluster: &Cluster) -> Result<(), ApiError> {
     if cluster.state().level() < 2 {
         return Err(ApiError::bad(
@@ -102,8 +102,9 @@ async fn graphical(cluster: &Cluster, call: &Call, node: &NodeRecord) -> Result<
     })
 }
 
-/// The node with `vnc_host` and `vnc_port` in its `driver_internal_info`, where Nova looks for them. They are not stored: after a
-/// takeover, a stored port could lead to another machine.
+/// Returns the node with `vnc_host` and `vnc_port` in its `driver_internal_info`, where Nova
+/// expects them. They are not stored: after a takeover, a stored port could lead to another
+/// machine.
 pub(super) async fn with_vnc_port(
     cluster: &Cluster,
     call: &Call,
@@ -142,7 +143,7 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         IPMI | SSH if node.console_enabled && check_level(&cluster).is_ok() => {
             match ask(&cluster, &call, &node, ConsoleRequest::Url).await? {
                 ConsoleAnswer::Url(Some(url)) => json!({"type": "socat", "url": url}),
-                // Nova then tells its user that there is no serial console.
+                // Nova then reports to its user that there is no serial console.
                 _ => json!({"type": "baton", "url": location(&call) + "/output"}),
             }
         }
@@ -167,7 +168,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
                         .map_err(|error| ApiError::bad(error.to_string()))?;
                 }
                 IPMI | SSH | GRAPHICAL | "fake" => {}
-                // Its interface was changed while it was enabled.
+                // The node's interface was changed while the console was enabled.
                 _ if node.console_enabled && !enabled => {}
                 _ => return Err(unsupported(node, "console").into()),
             }

@@ -1,7 +1,9 @@
-//! The fields of a node (Ironic `api/controllers/v1/node.py`): a field that is not in [`NODES`] does not exist for clients.
+//! The fields of a node (Ironic `api/controllers/v1/node.py`): a field that is not in [`NODES`]
+//! does not exist for clients.
 //!
-//! A new field that baton only keeps for its users is one row, `Row::kept(…)`; nothing else knows it, and no stored format
-//! changes. If it comes with a new microversion, that becomes [`MAX`](crate::http::version::MAX).
+//! A new field that baton only stores for its users needs one row, `Row::kept(…)`; no other code
+//! and no storage format changes. If the field comes with a new microversion, that becomes
+//! [`MAX`](crate::http::version::MAX).
 
 use super::filters::FILTERS;
 use super::node::Node;
@@ -39,7 +41,7 @@ macro_rules! interface {
     };
 }
 
-/// Links to what is below a node.
+/// Declares a field with links to a sub-resource of a node.
 macro_rules! below {
     ($name:literal, $since:literal) => {
         Row::own($name, $since, |o, n, look| {
@@ -94,7 +96,7 @@ pub(crate) static NODES: Resource<Node> = Resource {
             .masked_for(|n, access| may(access, "baremetal:node:update:driver_info", n))
             .stored(Form::Object, |d, v| d.edit(NodeEdit::DriverInfo(json_of(&v)))).settable().unsortable(),
         Row::own("driver_internal_info", 3, |o, n, _| o.json(&n.driver_internal_info)).masked().unsortable(),
-        // Not masked by Ironic either: it is the users' own notebook.
+        // Not masked by Ironic either: it holds the users' own free-form data.
         Row::kept("extra", 1, Form::Object).default("{}").settable().unsortable(),
         Row::own("fault", 42, |o, n, _| o.opt_str(n.fault.map(|fault| fault.as_str()))),
         Row::kept("health", 109, Form::ReadOnly),
@@ -170,7 +172,8 @@ fn may(access: &Access, action: Action, node: &Node) -> bool {
     access.check_also(action, || whose(node)).is_ok()
 }
 
-// --- From checked values to those of the record ---------------------------------------------------
+// --- From checked values to those of the
+// record ---------------------------------------------------
 
 fn text_of(value: Value) -> Option<Box<str>> {
     match value {
@@ -191,9 +194,11 @@ fn json_of(value: &Value) -> Json {
     value.as_object().map_or(Json::EMPTY, Json::from_map)
 }
 
-// --- Forms ----------------------------------------------------------------------------------------
+// ---
+// Forms ----------------------------------------------------------------------------------------
 
-/// The name of a driver or interface; which there are is checked with the whole node.
+/// Validates that a driver or interface name is a string. Whether it exists is checked with the
+/// whole node.
 fn word(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
     let types = if name == "driver" {
         "'string'"
@@ -232,7 +237,8 @@ fn network_data(call: &Call, name: &str, value: &Value) -> Result<Value, String>
     Ok(data)
 }
 
-// --- Rules ----------------------------------------------------------------------------------------
+// ---
+// Rules ----------------------------------------------------------------------------------------
 
 /// Names that are paths of the collection.
 const RESERVED_NAMES: [&str; 6] = [
@@ -289,7 +295,8 @@ fn check_name(wish: &Wish<'_>) -> Result<(), ApiError> {
     }))
 }
 
-/// Sizes are whole numbers of 0 or more, also as texts (Ironic `objects/node.py`, `_validate_property_values`).
+/// Sizes are whole numbers of 0 or more, also as texts (Ironic `objects/node.py`,
+/// `_validate_property_values`).
 fn check_sizes(wish: &Wish<'_>) -> Result<(), ApiError> {
     const FIELD: &str = "properties";
     let Some(after) = wish.after.get(FIELD) else {
@@ -316,7 +323,7 @@ fn check_sizes(wish: &Wish<'_>) -> Result<(), ApiError> {
     )))
 }
 
-/// A parent may be given by its name.
+/// Replaces the name of a parent node with its UUID.
 fn name_parent(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     let Some(Value::String(parent)) = wish.after.get_mut("parent_node") else {
         return Ok(());
@@ -332,7 +339,8 @@ fn name_parent(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Versions without SSH let a command be stored without the password that it would run with.
+/// Requires the password when a stored `redfish_ssh_command` may become active. Versions without
+/// SSH consoles let callers store a command without knowing the password that it would run with.
 fn check_stored_command(wish: &Wish<'_>) -> Result<(), ApiError> {
     let [before, after] = [&wish.before, &wish.after]
         .map(|node| node.get("console_interface").and_then(Value::as_str));

@@ -59,7 +59,7 @@ pub(super) static FILTERS: &[Filter<Node>] = &[
     Filter::new("conductor", 49, |s, asked| {
         let mut known = asked.state.conductors().iter();
         let wanted = known.find(|(_, record)| *record.host == *asked.value);
-        // Nothing is with a conductor that does not exist.
+        // An unknown conductor matches no node.
         let wanted = wanted.map(|(id, _)| *id);
         s.test(move |state, node| wanted.is_some() && state.owner(node) == wanted);
         Ok(())
@@ -120,7 +120,7 @@ pub(super) static FILTERS: &[Filter<Node>] = &[
         s.test(move |_, node| node.parent_node == Some(parent));
         Ok(())
     }),
-    // At most one node has an instance, and other filters do not count then.
+    // At most one node has this instance, so the other filters are ignored.
     Filter::new("instance_uuid", 1, |s, asked| {
         let found = asked.state.node_by_instance(uuid(asked)?);
         let found = found.map(|node| Node::of(asked.state, node.serial, node));

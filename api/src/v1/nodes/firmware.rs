@@ -1,4 +1,5 @@
-//! `/v1/nodes/{node}/bios` and `/v1/nodes/{node}/firmware`: what the BMC told of the machine's firmware.
+//! `/v1/nodes/{node}/bios` and `/v1/nodes/{node}/firmware`: the BIOS settings and firmware versions
+//! that were read from the BMC.
 
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 /// Fields of a setting besides its name and links, as a list shows them.
 const SHORT: [&str; 3] = ["value", "created_at", "updated_at"];
 
-/// What is kept of a node, by name.
+/// Returns a node's stored settings or components by name, and the object that holds them.
 fn kept(
     cluster: &Cluster,
     node: &NodeRecord,
@@ -25,7 +26,7 @@ fn kept(
     (all.unwrap_or_default(), object)
 }
 
-/// The BIOS settings of a node, each with what the registry says of it.
+/// Returns the BIOS settings of a node, merged with their entries in the BIOS registry.
 fn described(cluster: &Cluster, node: &NodeRecord) -> (Map<String, Value>, Option<Arc<Object>>) {
     let (mut settings, object) = kept(cluster, node, Kind::Bios);
     let find = |id| {

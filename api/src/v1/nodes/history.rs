@@ -57,12 +57,14 @@ fn write_event<'a>(out: &'a mut Out, row: &Thing, look: &Look<'_>) -> &'a mut Ou
     let Ok(mut event) = serde_json::from_str::<String>(text) else {
         return out.raw(text);
     };
-    // The history outlasts owners and lessees, and the URL of an image may be all that protects it.
+    // The history outlasts owners and lessees, and the secrecy of an image's URL may be its only
+    // protection.
     if look.access.is_some_and(Access::is_limited) {
         event = replace_urls(&event, |_| format!("//{MASK}"));
     }
     if look.brief {
-        // First, because a URL that is cut within its password looks like one without a login.
+        // Masks before truncating, because a URL cut within its password looks like a URL without
+        // credentials.
         event = replace_urls(&event, |url| url.to_string());
         event = event.chars().take(EVENT_CHARS).collect();
     }

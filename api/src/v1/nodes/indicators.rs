@@ -9,7 +9,7 @@ use baton_model::node::boot::unsupported;
 use baton_model::node::record::NodeRecord;
 use serde_json::{Value, json};
 
-/// A light as the API names it.
+/// An indicator LED as the API shows it.
 struct Indicator {
     /// `id@component`
     name: String,
@@ -44,7 +44,8 @@ impl From<machine::Indicator> for Indicator {
     }
 }
 
-/// The lights of a node. Those of a real one are asked for, since nobody tells when one is switched at the machine.
+/// Returns the indicators of a node. They are read from the BMC each time, because they can be
+/// switched at the machine without any notification.
 async fn lights(
     cluster: &Cluster,
     call: &Call,
@@ -111,7 +112,7 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     Ok(Reply::of(&json!({ "state": light.state })))
 }
 
-/// `PUT …/indicators/{indicator}`: answered once the BMC has taken it.
+/// `PUT …/indicators/{indicator}`: responds once the BMC has accepted the state.
 pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["state"])?;
     let state = arguments.text("state")?;

@@ -1,4 +1,5 @@
-//! `GET /v1/nodes/{node}/inventory`: what an inspection found. Without one it is a 404, which Metal3 takes as "inspect it".
+//! `GET /v1/nodes/{node}/inventory`: the result of the last inspection. Without one the response is
+//! 404, which makes Metal3 start an inspection.
 
 use crate::cluster::Handle;
 use crate::http::call::Call;
@@ -6,7 +7,7 @@ use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use baton_model::object::Kind;
 
-/// Shows it.
+/// Handles `GET /v1/nodes/{node}/inventory`.
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?.id;
     let state = cluster.state();

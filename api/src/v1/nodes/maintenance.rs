@@ -1,4 +1,4 @@
-//! `PUT` and `DELETE /v1/nodes/{node}/maintenance`. A flag: it never waits for a lock.
+//! `PUT` and `DELETE /v1/nodes/{node}/maintenance`. These requests never wait for the node's lock.
 
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
@@ -18,13 +18,13 @@ async fn change(
     Ok(Reply::accepted(None))
 }
 
-/// Sets it; without a reason an older reason goes.
+/// Sets maintenance. A request without a reason clears the previous reason.
 pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["reason"])?;
     change(&cluster, &call, true, arguments.opt_text("reason")?).await
 }
 
-/// Clears it, its reason and the fault.
+/// Clears maintenance, its reason and the fault.
 pub(crate) async fn clear(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     change(&cluster, &call, false, None).await

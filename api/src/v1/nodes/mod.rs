@@ -30,7 +30,8 @@ pub(crate) async fn without_node(_call: Call) -> Result<Reply, ApiError> {
     Err(ApiError::bad("Missing mandatory parameter: node_ident"))
 }
 
-/// Where the progress of accepted work is seen. Ironic echoes the identifier that the client used.
+/// Returns the URL that shows the progress of accepted work. As in Ironic, it has the identifier
+/// that the client used.
 fn states_location(call: &Call) -> String {
     format!("{}/v1/nodes/{}/states", call.base, call.segment(0))
 }

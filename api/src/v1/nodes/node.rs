@@ -1,4 +1,5 @@
-//! `Node`: a node in the terms of the framework, and how a wish becomes edits of its record.
+//! `Node`: a node as an item of the resource framework, and the conversion of a patch to edits of
+//! its record.
 
 use super::console::{check_interface, with_vnc_port};
 use crate::cluster::{Change, Cluster, edited, find_node, whose};
@@ -25,11 +26,12 @@ use std::sync::Arc;
 /// A node as clients see it.
 pub(crate) struct Node {
     record: Arc<NodeRecord>,
-    /// Host name of its owner.
+    /// Host name of the node's conductor.
     pub(crate) conductor: Option<Box<str>>,
     /// Host name of the lock's holder.
     pub(crate) reservation: Option<Box<str>>,
-    /// The power state for the compute service, if it differs.
+    /// The power state to show to Nova, if it differs from the recorded one because of a pending
+    /// power event.
     believed: Option<PowerState>,
 }
 
@@ -42,7 +44,7 @@ impl Deref for Node {
 }
 
 impl From<Arc<NodeRecord>> for Node {
-    /// Without what the rest of the state says about it.
+    /// Leaves the fields that depend on the rest of the state unset.
     fn from(record: Arc<NodeRecord>) -> Self {
         Self {
             record,
@@ -67,7 +69,8 @@ impl Item for Node {
     }
 
     fn of(state: &ClusterState, _: u64, record: &Arc<NodeRecord>) -> Self {
-        // Work that waits for the machine gives way to users, so to them nobody holds the node.
+        // Users can interrupt work that waits for the machine, so its lock is not shown as a
+        // reservation.
         let lock = record.intent.as_ref().filter(|_| !record.waits_with_lock());
         Self {
             conductor: state.owner(record).map(|owner| state.host_of(owner)),
@@ -120,7 +123,8 @@ impl Item for Node {
                     PowerState::Error => "\"error\"",
                 });
             }
-            // After a fault it has the same text as `last_error`, with the address of the BMC.
+            // After a fault, the reason has the same text as `last_error`, which includes the BMC's
+            // address.
             "maintenance_reason" if self.fault.is_none() => return None,
             "last_error" | "maintenance_reason" => (
                 "baremetal:node:get:last_error",
@@ -148,9 +152,9 @@ impl Item for Node {
 
 /// A new or changed node.
 pub(crate) struct Draft {
-    /// As it is to be, but for its hardware.
+    /// The record with the edits applied, except for driver and interfaces.
     pub(crate) record: NodeRecord,
-    /// What makes it so.
+    /// The edits that lead to `record`.
     edits: Vec<NodeEdit>,
     /// The wanted driver.
     pub(crate) driver: Option<Box<str>>,
@@ -174,7 +178,8 @@ impl Draft {
         self.edits.push(edit);
     }
 
-    /// Checks what several fields say together, and names the instance as the compute service does.
+    /// Validates constraints between fields, and defaults `instance_name` to Nova's `display_name`
+    /// unless `keeps_name` is set.
     fn finish(&mut self, keeps_name: bool) -> Result<(), ApiError> {
         let node = &self.record;
         for (flag, is_on, reason) in [
@@ -209,7 +214,7 @@ fn display_name(instance_info: &Map<String, Value>) -> Option<&str> {
 impl Editable for Node {
     fn guard((): &(), field: &str) -> Option<Action> {
         Some(match field {
-            // Without cleaning, the next user finds the data of this one.
+            // Without cleaning, the next tenant finds the previous tenant's data.
             "automated_clean" => "baremetal:node:disable_cleaning",
             "chassis_uuid" => "baremetal:node:update:chassis_uuid",
             "conductor_group" => "baremetal:node:update:conductor_group",
@@ -227,7 +232,8 @@ impl Editable for Node {
             "properties" => "baremetal:node:update:properties",
             "retired" | "retired_reason" => "baremetal:node:update:retired",
             "shard" => "baremetal:node:update:shard",
-            // Cinder takes it for the UUID of a server, and baton uses the attachments of that server.
+            // Cinder treats the node's UUID as that of a server, and baton uses the attachments of
+            // that server.
             "uuid" => CHOOSE_UUID,
             "driver" => "baremetal:node:update:driver_interfaces",
             field if field.ends_with("_interface") => "baremetal:node:update:driver_interfaces",
@@ -313,7 +319,7 @@ impl Editable for Node {
 }
 
 impl Node {
-    /// A machine in use changes its owner only for those who may do that.
+    /// Checks the additional permission that is required to change the owner of an active node.
     fn check_owner(&self, call: &Call, edits: &[NodeEdit]) -> Result<(), ApiError> {
         let changes = |edit: &NodeEdit| matches!(edit, NodeEdit::Owner(Some(_)));
         let action = "baremetal:node:update_owner_provisioned";
@@ -390,7 +396,7 @@ fn new_record(cluster: &Cluster, draft: Draft) -> Result<NodeRecord, ApiError> {
     Ok(record)
 }
 
-/// The record of a machine that nobody has enrolled.
+/// Builds the node record for a discovered machine.
 pub(crate) fn unknown_machine(cluster: &Cluster, driver: Box<str>) -> Result<NodeRecord, ApiError> {
     let mut draft = Node::blank(cluster, &());
     draft.driver = Some(driver);

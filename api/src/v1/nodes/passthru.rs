@@ -1,5 +1,5 @@
-//! `/v1/nodes/{node}/vendor_passthru`: what one vendor interface can do and others cannot. Sources: Ironic
-//! `ipmitool.py` `VendorPassthru`, `redfish/vendor.py`, `fake.py`.
+//! `/v1/nodes/{node}/vendor_passthru`: the methods that are specific to a vendor interface.
+//! Sources: Ironic `ipmitool.py` `VendorPassthru`, `redfish/vendor.py`, `fake.py`.
 
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
@@ -13,11 +13,11 @@ use serde_json::{Map, Value, json};
 
 /// A method of a vendor interface.
 struct Known {
-    /// The interface that has it.
+    /// The vendor interface that has this method.
     of: &'static str,
     name: &'static str,
     verb: Method,
-    /// It answers before it is done.
+    /// Whether the response is sent before the method has finished.
     is_async: bool,
     exclusive: bool,
     description: &'static str,
@@ -127,7 +127,8 @@ pub(crate) async fn methods(cluster: Handle, call: Call) -> Result<Reply, ApiErr
     Ok(Reply::of(&methods))
 }
 
-/// The arguments: those of the body, and those of the query for clients that send a GET or DELETE without one.
+/// Merges the arguments of the body with those of the query, which clients use for a GET or DELETE
+/// without a body.
 fn arguments(call: &Call) -> Result<Map<String, Value>, ApiError> {
     let mut all: Map<String, Value> = call
         .query
@@ -147,7 +148,7 @@ fn arguments(call: &Call) -> Result<Map<String, Value>, ApiError> {
     Ok(all)
 }
 
-/// Any vendor passthru.
+/// Handles a vendor passthru call with any HTTP method.
 pub(crate) async fn call(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
     let in_path = call.segment(1);
@@ -209,7 +210,7 @@ fn fake(method: &Known, given: &Map<String, Value>) -> Result<Reply, ApiError> {
     })
 }
 
-/// Refuses what the method does not know.
+/// Refuses arguments that are not in `known`.
 fn only(given: &Map<String, Value>, known: &[&str]) -> Result<(), ApiError> {
     match given.keys().find(|key| !known.contains(&key.as_str())) {
         None => Ok(()),
@@ -270,7 +271,7 @@ fn media(given: &Map<String, Value>) -> Result<Option<Box<str>>, ApiError> {
     }
 }
 
-/// A new subscription as Redfish takes it, with Ironic's defaults.
+/// Builds the Redfish body of a new subscription, with Ironic's defaults.
 fn subscription(mut given: Map<String, Value>) -> Result<Map<String, Value>, ApiError> {
     only(
         &given,
@@ -369,7 +370,7 @@ impl Asked<'_> {
         })
     }
 
-    /// Subscribes, and shows what the BMC made of it: the newest of those that send to the same place.
+    /// Creates a subscription, and responds with the BMC's new entry that has the same destination.
     async fn subscribe(&self, wish: Map<String, Value>) -> Result<Reply, ApiError> {
         let before = self.subscriptions().await?;
         let destination = wish.get("Destination").cloned();

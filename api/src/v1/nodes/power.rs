@@ -1,4 +1,5 @@
-//! `PUT /v1/nodes/{node}/states/power` and `PUT …/management/inject_nmi`: done by the node's owner.
+//! `PUT /v1/nodes/{node}/states/power` and `PUT …/management/inject_nmi`, which the node's
+//! conductor carries out.
 
 use super::states_location;
 use crate::cluster::{Cluster, Handle, Paced};
@@ -17,11 +18,11 @@ use serde_json::Value;
 /// Longest timeout of a soft request. A day is more than any operating system takes to shut down.
 const TIMEOUT_S_MAX: u64 = 86_400;
 
-/// What a request with an unknown word is told.
+/// Appended to the error message for an unknown target.
 const KNOWN_REQUESTS: &str =
     "Valid power states: power on, power off, rebooting, soft power off, soft rebooting.";
 
-/// Asks for a power state.
+/// Handles `PUT …/states/power`.
 pub(crate) async fn set(
     cluster: Handle,
     paced: Option<Extension<Paced>>,
@@ -30,7 +31,7 @@ pub(crate) async fn set(
     let arguments = call.arguments(&["target", "timeout"])?;
     let word = arguments.text("target")?;
     let node = cluster.node(&call).await?;
-    // Ironic's order: the version, the timeout, the word, the node's state.
+    // Validates in Ironic's order: version, timeout, target, node state.
     let request = PowerRequest::parse(word);
     let given = arguments.get("timeout");
     if given.is_some() || request.is_some_and(PowerRequest::is_soft) {
@@ -81,12 +82,14 @@ pub(crate) async fn inject_nmi(cluster: Handle, call: Call) -> Result<Reply, Api
     Ok(Reply::done(None))
 }
 
-/// A hold must withstand Nova even if `[notifier] compute_user` is not set.
+/// Whether the caller looks like Nova. A hold must withstand Nova even if `[notifier] compute_user`
+/// is not set.
 fn may_be_compute(call: &Call) -> bool {
     call.access.is_service() || call.user.as_deref() == Some("nova")
 }
 
-/// The compute service may not undo a change that it has not heard of: it would force its old view on the machine.
+/// Refuses a request of Nova that would undo a power change that Nova has not processed yet: it
+/// would force its stale view on the machine.
 fn check_race(cluster: &Cluster, node: &NodeRecord, request: PowerRequest) -> Result<(), ApiError> {
     let found = node
         .instance_uuid

@@ -1,4 +1,5 @@
-//! `PUT /v1/nodes/{node}/states/provision`: every verb of the table, checked here and carried out by the owner.
+//! `PUT /v1/nodes/{node}/states/provision`: validates each provision verb, and forwards it to the
+//! node's conductor.
 
 mod arguments;
 mod chooser;
@@ -41,7 +42,7 @@ const KNOWN: [&str; 8] = [
     "runbook",
 ];
 
-/// Asks for a provision verb.
+/// Handles `PUT …/states/provision`.
 pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiError> {
     if call.is_body_deferred() {
         // Only a caller who may provision this node gets the memory for a config drive.
@@ -61,8 +62,8 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
         if node.lock_against_edits(cluster.state().level()).is_none() {
             return Err(error);
         }
-        // The state may become right when the running work ends, or begins to wait for the machine; if it does not in time, the lock
-        // is the reason.
+        // The verb may become valid when the running work ends or starts to wait for the machine.
+        // If that does not happen in time, the error reports the lock.
         cluster.until_moved(&node, deadline).await?;
         node = cluster.node(&call).await?;
     }
@@ -103,9 +104,9 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
     Ok(Reply::accepted(Some(&states_location(&call))))
 }
 
-/// What the machine checks the password against. baton never stores the password itself.
+/// Hashes a rescue password for the machine. baton never stores the password itself.
 fn hash(password: &str, entropy: &dyn Entropy) -> Result<String, ApiError> {
-    // The time grows with the square of the length.
+    // The hashing time grows with the square of the length.
     const BYTES_MAX: usize = 255;
     let refuse = || {
         ApiError::bad(format!(
@@ -122,7 +123,7 @@ fn hash(password: &str, entropy: &dyn Entropy) -> Result<String, ApiError> {
     hash.map(|hash| hash.to_string()).map_err(|_| refuse())
 }
 
-/// Puts the steps that runbooks and deploy templates stand for into the arguments, and says whose they are.
+/// Expands runbooks and deploy templates to steps in `arguments`, and returns who chose the steps.
 fn expand(
     cluster: &Cluster,
     call: &Call,
@@ -163,7 +164,7 @@ fn expand(
     if matches!(verb, Verb::Deploy | Verb::Rebuild) {
         let info = node.instance_info.to_map();
         let lessee = match cluster.options().lessee_source {
-            // Nova writes it there.
+            // Nova writes `project_id` to `instance_info`.
             LesseeSource::Instance => info.get("project_id").and_then(Value::as_str),
             LesseeSource::Request => call.access.project_of_caller(),
             LesseeSource::None => None,
@@ -189,7 +190,8 @@ fn expand(
     Ok(chooser)
 }
 
-/// The version that a verb came with. `deploy` and `undeploy` are newer words for older verbs.
+/// Returns the microversion that introduced a verb. `deploy` and `undeploy` are newer aliases of
+/// older verbs.
 fn since(verb: Verb, word: &str) -> u16 {
     match verb {
         Verb::Deploy if word == "deploy" => 73,

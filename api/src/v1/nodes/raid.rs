@@ -1,4 +1,4 @@
-//! `PUT /v1/nodes/{node}/states/raid`: the wish of the operator, kept for the next cleaning.
+//! `PUT /v1/nodes/{node}/states/raid`: the target RAID configuration, stored for the next cleaning.
 
 use crate::cluster::Handle;
 use crate::http::call::Call;
@@ -10,7 +10,7 @@ use baton_model::node::boot::unsupported;
 use baton_model::node::edit::NodeEdit;
 use serde_json::{Map, Value};
 
-/// Keeps it.
+/// Validates and stores the target RAID configuration.
 pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let Value::Object(config) = call.json()? else {
@@ -36,7 +36,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     Ok(Reply::done(None))
 }
 
-/// What every logical disk needs (Ironic `drivers/raid_config_schema.json`).
+/// Checks the required keys of each logical disk (Ironic `drivers/raid_config_schema.json`).
 fn check(config: &Map<String, Value>) -> Result<(), ApiError> {
     let bad = |text: &str| ApiError::bad(format!("RAID config validation error: {text}"));
     if config.is_empty() {

@@ -1,4 +1,4 @@
-//! `GET /v1/nodes/{node}/states`: the fields that say what goes on with a node.
+//! `GET /v1/nodes/{node}/states`: the state fields of a node.
 
 use super::fields::NODES;
 use crate::cluster::Handle;
@@ -8,7 +8,7 @@ use crate::http::reply::Reply;
 use crate::resource::edit::item;
 use crate::resource::select::Selection;
 
-/// The fields of the document, each from the version that it came with.
+/// The fields of the response. Each is shown from the microversion that introduced it.
 const FIELDS: [&str; 11] = [
     "console_enabled",
     "last_error",
@@ -23,7 +23,7 @@ const FIELDS: [&str; 11] = [
     "secure_boot",
 ];
 
-/// Shows them.
+/// Handles `GET /v1/nodes/{node}/states`.
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = item(&cluster, &call, &NODES).await?;

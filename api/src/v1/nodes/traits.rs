@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// Most traits of one node (Ironic `api/controllers/v1/node.py`).
 const TRAITS_MAX: usize = 50;
 
-/// Refuses what is no trait.
+/// Refuses an invalid trait name.
 pub(crate) fn check(name: &str) -> Result<(), ApiError> {
     if is_trait(name) {
         return Ok(());

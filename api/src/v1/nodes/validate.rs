@@ -1,4 +1,5 @@
-//! `GET /v1/nodes/{node}/validate`: would each interface work. Asks no BMC and changes nothing.
+//! `GET /v1/nodes/{node}/validate`: checks whether each interface would work. Calls no BMC and
+//! changes nothing.
 
 use crate::cluster::{Handle, find_node};
 use crate::http::call::Call;
@@ -11,14 +12,14 @@ use baton_model::node::record::NodeRecord;
 use baton_model::object::volume;
 use baton_model::state::ClusterState;
 
-/// By path.
+/// Validates the node in the path.
 pub(crate) async fn by_path(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = cluster.node(&call).await?;
     Ok(report(&cluster.state(), &node, &cluster.options()))
 }
 
-/// By `?node=`.
+/// Validates the node in `?node=`.
 pub(crate) async fn by_query(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&["node"])?;
     let ident = call

@@ -1,5 +1,6 @@
-//! `/v1/nodes/{node}/vifs`: which virtual interface of an instance uses which port or port group. Work on the node connects them. With
-//! the network interfaces `noop` and `ironic-networking` nothing is kept, as in Ironic.
+//! `/v1/nodes/{node}/vifs`: which virtual interface of an instance uses which port or port group.
+//! Work on the node connects them. With the network interfaces `noop` and `ironic-networking`
+//! nothing is stored, as in Ironic.
 
 use crate::cluster::{Change, Handle};
 use crate::http::call::Call;
@@ -32,7 +33,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     Ok(Reply::of(&json!({ "vifs": vifs })))
 }
 
-/// A port or port group, and what uses it.
+/// A port or port group, and the VIF attached to it.
 struct Place<'a> {
     port: &'a Arc<Object>,
     vif: Option<String>,
@@ -60,8 +61,9 @@ impl<'a> Place<'a> {
     }
 }
 
-/// The port or port group that a VIF gets: the one that was asked for, or a free one. Those in its `physical` networks come first, then groups,
-/// then ports for PXE (Ironic `drivers/modules/network/common.py`, `get_free_port_like_object`).
+/// Chooses the port or port group for a VIF: the requested one, or a free one. Candidates in the
+/// VIF's `physical` networks come first, then groups, then PXE ports (Ironic
+/// `drivers/modules/network/common.py`, `get_free_port_like_object`).
 fn free_place(
     state: &ClusterState,
     node: &NodeRecord,
@@ -76,7 +78,7 @@ fn free_place(
             place.port.kind, place.port.id
         )));
     }
-    // Either a group is used as a whole, or its ports are one by one.
+    // A group is used either as a whole or through its individual ports.
     let members = |group: Uuid| all.iter().filter(move |place| place.group == Some(group));
     let in_parts = |group: Uuid| members(group).any(|port| port.vif.is_some());
     let as_whole = |group: Uuid| {
@@ -92,7 +94,8 @@ fn free_place(
         };
         fits && place.vif.is_none() && wanted.is_none_or(|wanted| wanted == (kind, id))
     };
-    // Whether it is in one of them; `None` if that is not known. A group is where its ports are.
+    // Whether the port is in one of the `physical` networks; `None` if unknown. A group defaults to
+    // the network of its ports.
     let reaches = |place: &Place<'_>| {
         let of_ports = || members(place.port.id).find_map(|port| port.physical_network.as_ref());
         let own = place.physical_network.as_ref().or_else(of_ports)?;
@@ -132,7 +135,8 @@ fn bound(port: &Object, vif: Option<&str>) -> Change {
     }
 }
 
-/// Where Neutron has the network of a VIF. Fails for a port of another project than the caller's.
+/// Returns the physical networks of a VIF's network in Neutron. Fails for a port of another project
+/// than the caller's.
 async fn physical_networks(
     cluster: &Handle,
     call: &Call,
@@ -158,7 +162,8 @@ async fn rewire(
     why: Rewiring,
 ) -> Result<(), ApiError> {
     let state = node.provision_state;
-    // Work binds the VIFs that it finds, but knows nothing of one that is gone from the record.
+    // Running work binds the VIFs in the record, but would not unbind a VIF that was removed from
+    // it.
     let is_in_work = state.is_working() || state.is_waiting();
     let may_be_bound = state.is_deployed() || is_in_work && why != Rewiring::Attach;
     if !(may_be_bound && cluster.options().provided.has_networks(node)) {
@@ -210,7 +215,8 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
                 })
                 .await?;
             if let Err(error) = rewire(&cluster, &call, &node, Rewiring::Attach).await {
-                // It stays in the record for as long as it may be bound.
+                // `remove` unbinds first, so the VIF stays in the record as long as it may be
+                // bound.
                 drop(remove(&cluster, &call, &node, vif).await);
                 return Err(error);
             }
@@ -230,7 +236,7 @@ pub(crate) async fn detach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     Ok(Reply::done(None))
 }
 
-/// Takes the machine out of the network of a VIF, and then the VIF out of the record.
+/// Disconnects the machine from a VIF's network, then removes the VIF from the record.
 async fn remove(
     cluster: &Handle,
     call: &Call,
@@ -249,7 +255,8 @@ async fn remove(
         })?;
         Ok(Some(bound(port, None)))
     };
-    // Nova detaches VIFs that the undeploy has removed already, and expects 400 without a wait for the lock.
+    // Nova detaches VIFs that the undeploy has removed already, and expects 400 without a wait for
+    // the lock.
     detach()?;
     rewire(cluster, call, node, Rewiring::Detach(vif.into())).await?;
     cluster

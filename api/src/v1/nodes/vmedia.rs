@@ -1,5 +1,5 @@
-//! `/v1/nodes/{node}/vmedia`. The fake interface accepts and forgets, as Ironic's does. A BMC gets the URL as it is, so it has to reach
-//! the image.
+//! `/v1/nodes/{node}/vmedia`. The fake interface accepts requests and does nothing, like Ironic's.
+//! The BMC gets the URL unchanged, so it must be able to reach the image.
 
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
@@ -36,7 +36,7 @@ fn check_insert(call: &Call, node: &NodeRecord) -> Result<(), ApiError> {
     )))
 }
 
-/// Has the BMC change what is in its virtual CD drive.
+/// Sends the command to insert or eject the BMC's virtual CD.
 async fn change(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<Reply, ApiError> {
     let node = cluster.node(call).await?;
     if matches!(command, BmcCommand::InsertMedia(_)) {
@@ -63,7 +63,8 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let drives = drives.iter().map(|drive| {
         let mut drive = drive.to_map();
         if let Some(Value::String(image)) = drive.get_mut("image") {
-            // Whoever knows the address of baton's own medium can read the token of the agent in it.
+            // The URL of baton's own boot medium is masked, because the image contains the agent
+            // token.
             let url = match image.split_once(&format!("/{id}/")) {
                 Some((conductor, file)) if file.contains("/boot.iso") => {
                     format!("{conductor}/{id}/{MASK}/boot.iso")

@@ -46,7 +46,8 @@ struct Request {
 }
 
 fn request() -> impl Strategy<Value = Request> {
-    // Two of three go to a machine that the caller has at first: the others are refused early.
+    // Two of three requests go to a machine that the caller initially has; the others are refused
+    // early.
     let all = (0..2_usize, 0..KINDS, 0..6_usize, 0..4_u8, 0..2_usize);
     all.prop_map(|(caller, kind, choice, named, project)| Request {
         caller,
@@ -136,7 +137,8 @@ fn objects(state: &ClusterState, node: NodeId) -> Vec<&Object> {
         .collect()
 }
 
-/// baton would use a resource for a machine only if its own project has named it.
+/// Checks that baton would use a resource for a machine only if the resource's own project has
+/// referenced it.
 fn check_references(state: &ClusterState, node: &NodeRecord) -> Result<(), TestCaseError> {
     let (driver, instance) = (node.driver_info.to_map(), node.instance_info.to_map());
     let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
@@ -166,7 +168,8 @@ fn check_references(state: &ClusterState, node: &NodeRecord) -> Result<(), TestC
     Ok(())
 }
 
-/// Cables and VLANs are where the operator has put them, and a VLAN only for its first project.
+/// Checks that cables and VLANs are where the operator put them, and that a VLAN stays only with
+/// its first project.
 fn check_ports(state: &ClusterState, machines: &[Machine]) -> Result<(), TestCaseError> {
     for port in state.objects().after(Kind::Port, None) {
         let body = Value::Object(port.body.to_map());
@@ -191,7 +194,8 @@ fn check_ports(state: &ClusterState, machines: &[Machine]) -> Result<(), TestCas
     Ok(())
 }
 
-/// A node that the caller neither owns nor leases is as it was, and so is its claim to its BMC.
+/// Checks that nodes that the caller neither owns nor leases are unchanged, and that no other node
+/// has claimed their BMCs.
 fn check_undisturbed(
     before: &ClusterState,
     after: &ClusterState,
@@ -221,7 +225,7 @@ async fn run(requests: Vec<Request>) -> Result<(), TestCaseError> {
     let snapshot = || site.0.cluster.state.read().clone();
     for request in requests {
         let before = snapshot();
-        // The operator leases no machine out that has an instance: the next project would get it.
+        // A machine with an instance is never leased out: the next project would get that instance.
         let node = site.record(&machines[request.machine]);
         let is_in_use = node.instance_uuid.is_some() || node.provision_state.is_deployed();
         if is_in_use && matches!(request.kind, 0 | 1 | 20) {

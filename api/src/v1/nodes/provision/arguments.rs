@@ -1,4 +1,4 @@
-//! What may be given with which provision verb.
+//! Validation of the arguments of each provision verb.
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -8,7 +8,7 @@ use crate::v1::steps::{Kind as Steps, check};
 use baton_model::node::provision::Verb;
 use serde_json::Value;
 
-/// Which argument goes with which verb, from which version.
+/// Checks that each argument is valid for the verb and the microversion.
 pub(super) fn check_arguments(
     call: &Call,
     verb: Verb,
@@ -97,9 +97,9 @@ fn check_configdrive(call: &Call, arguments: &Arguments) -> Result<(), ApiError>
                 None => Ok(()),
             }
         }
-        // No URL is base64.
+        // A URL; base64 cannot contain `://`.
         Some(Value::String(text)) if text.contains("://") => Ok(()),
-        // It may have 64 MiB. What is in it is looked at when it is needed.
+        // The drive may have 64 MiB, so its content is checked later.
         Some(Value::String(text)) if text.bytes().all(is_base64) => Ok(()),
         None => Ok(()),
         Some(Value::String(_)) => Err(ApiError::bad(
@@ -111,7 +111,7 @@ fn check_configdrive(call: &Call, arguments: &Arguments) -> Result<(), ApiError>
     }
 }
 
-/// Whether it can be in base64, which may have line ends.
+/// Whether the byte is valid in base64 text, which may contain whitespace.
 const fn is_base64(byte: u8) -> bool {
     byte.is_ascii_alphanumeric()
         || matches!(byte, b'+' | b'/' | b'=' | b'\n' | b'\r' | b'\t' | b' ')

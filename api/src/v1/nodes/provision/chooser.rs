@@ -1,4 +1,4 @@
-//! Who may have which steps run on which nodes.
+//! Authorization of the steps in a provision request.
 
 use crate::cluster::{Cluster, whose};
 use crate::http::call::Call;
@@ -12,8 +12,8 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Flow, is_for_children, named_children};
 use serde_json::{Map, Value};
 
-/// Lists of steps, and the rule for callers who choose them instead of taking a runbook (Ironic `api/controllers/v1/node.py`,
-/// `provision`).
+/// The arguments with lists of steps, and the policy action for callers who list steps themselves
+/// instead of using a runbook (Ironic `api/controllers/v1/node.py`, `provision`).
 const STEPS: [(&str, Option<Action>); 3] = [
     (
         "clean_steps",
@@ -26,19 +26,19 @@ const STEPS: [(&str, Option<Action>); 3] = [
     ("deploy_steps", None),
 ];
 
-/// Who has chosen the steps of a request.
+/// The source of a request's steps.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Chooser {
     /// The caller names them.
     Caller,
     /// A runbook that a project has made for itself.
     Project,
-    /// A runbook of the operators, whose steps everybody may run who may use it.
+    /// A runbook of the operators. Permission to use the runbook covers all its steps.
     Operators,
 }
 
 impl Chooser {
-    /// Whether the caller may have these steps run on this node.
+    /// Checks that the caller may run these steps on this node.
     pub(super) fn check(
         self,
         call: &Call,
@@ -62,13 +62,14 @@ impl Chooser {
     }
 }
 
-/// A step as policies and options name it.
+/// Returns `interface.step`, as policies and options name a step.
 fn name(step: &Value) -> String {
     let text = |key: &str| step[key].as_str().unwrap_or_default();
     format!("{}.{}", text("interface"), text("step"))
 }
 
-/// Whether the configuration lets anybody ask for these steps, which include those of runbooks and templates.
+/// Checks that the configuration does not disallow any of the steps, including those of runbooks
+/// and templates.
 pub(super) fn check_allowed(
     cluster: &Cluster,
     arguments: &Map<String, Value>,
@@ -84,7 +85,7 @@ pub(super) fn check_allowed(
             .flatten()
             .filter_map(Value::as_array)
             .flatten();
-        // This priority asks to leave a deploy step out.
+        // Priority 0 disables a deploy step.
         let mut names = steps
             .filter(|step| !deploys || step["priority"] != 0)
             .map(name);
@@ -97,7 +98,7 @@ pub(super) fn check_allowed(
     Ok(())
 }
 
-/// Whether the caller may choose the steps that he names.
+/// Checks that the caller may run the steps listed in the request.
 pub(super) fn check_choice(
     call: &Call,
     node: &NodeRecord,
@@ -114,7 +115,7 @@ pub(super) fn check_choice(
     Ok(())
 }
 
-/// Whether the caller may do to other nodes what steps with `execute_on_child_nodes` do to them.
+/// Checks that the caller may run the steps with `execute_on_child_nodes` on the child nodes.
 pub(super) fn check_children(
     cluster: &Cluster,
     call: &Call,
