@@ -1,5 +1,5 @@
-//! [`BmcClient`]: the production implementation of the [`Machines`] port. It looks at what kind of BMC a node has and hands
-//! the call to that protocol's client; no decision is made here.
+//! [`BmcClient`]: the production implementation of the [`Machines`] port. It passes each call to
+//! the client for the protocol of the node's BMC, and makes no decisions.
 
 use crate::console::{logins::Logins, ssh, viewer, vnc};
 use crate::ipmi::IpmiClient;
@@ -13,7 +13,7 @@ use baton_model::port::machine::Machines;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// All BMCs of all protocols.
+/// The client for all BMCs, IPMI and Redfish.
 #[derive(Clone, Debug)]
 pub struct BmcClient {
     redfish: RedfishClient,
@@ -32,13 +32,13 @@ impl BmcClient {
         }
     }
 
-    /// The IPMI half, for its counters and sessions.
+    /// Returns the IPMI client, for its counters and sessions.
     #[must_use]
     pub fn ipmi(&self) -> &IpmiClient {
         &self.ipmi
     }
 
-    /// The Redfish half, for its counters.
+    /// Returns the Redfish client, for its counters.
     #[must_use]
     pub const fn redfish(&self) -> &RedfishClient {
         &self.redfish
@@ -55,7 +55,8 @@ impl Machines for BmcClient {
         match target {
             BmcTarget::Redfish(target) => Box::pin(self.redfish.call(target, call, budget)),
             BmcTarget::Ipmi(target) => Box::pin(self.ipmi.call(target, call, budget)),
-            // A node with `fake-hardware` has no BMC; the actors answer for it and never get here.
+            // A node with `fake-hardware` has no BMC. The actors handle its calls themselves, so
+            // this arm is not reached.
             BmcTarget::Fake => Box::pin(async {
                 Err(BmcError::Misconfigured {
                     bmc: "fake-hardware".into(),
@@ -73,7 +74,8 @@ impl Machines for BmcClient {
         match target {
             ConsoleTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
             ConsoleTarget::Graphical(bmc, _) => Box::pin(async {
-                // A wrong VNC password says nothing about the Redfish login.
+                // Failed logins are counted per target. The VNC part is left out, so that a wrong
+                // VNC password does not block the Redfish login.
                 let target = ConsoleTarget::Graphical(bmc.clone(), None);
                 viewer::find(&self.redfish, bmc, self.logins.of(&target), terminal).await;
             }),

@@ -1,9 +1,11 @@
-//! BMC protocols: native IPMI 2.0 RMCP+ and Redfish. Their simulator is a crate of its own, in `bmc/sim`.
+//! BMC protocols: native IPMI 2.0 RMCP+ and Redfish. Their simulator is a separate crate, in
+//! `bmc/sim`.
 //!
-//! Owns wire formats, sessions, connections and what is known about vendors. Implements `model::port::machine` once, as
-//! [`client::BmcClient`]. Decides nothing about nodes: when to ask, how often to try again and what an answer means for
-//! a machine's record is not known here. Every call ends within the budget it was given, every cache is bounded, and
-//! whatever a BMC sends is a value or a typed error.
+//! This crate contains the wire formats, sessions, connections and vendor data. It implements
+//! `model::port::machine` as [`client::BmcClient`]. It makes no decisions about nodes: when to
+//! call, how often to retry, and what a response means for a node record are decided elsewhere.
+//! Every call ends within its budget, every cache is bounded, and any data from a BMC results in a
+//! value or a typed error.
 
 pub mod client;
 mod console;

@@ -1,4 +1,5 @@
-//! The hash by which entries and states of an event log are recognised. Node records keep it, so every version calculates the same.
+//! The hash ("mark") that identifies an entry or a state of an event log. It is stored in node
+//! records, so it must not change between versions of baton.
 
 use sha2::{Digest as _, Sha256};
 

@@ -1,16 +1,17 @@
-//! When a console is connected again, whatever its protocol.
+//! Reconnects a console of any protocol, with exponential backoff.
 
 use baton_model::machine::BmcError;
 use baton_model::port::console::Terminal;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Before the second try. It doubles up to [`PAUSE_MAX`].
+/// Delay before the first retry. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Short beside the minutes that a BMC takes to restart.
+/// Maximum delay: short compared to the minutes that a BMC takes to restart.
 const PAUSE_MAX: Duration = Duration::from_secs(20);
 
-/// Runs one session after another, until one ends well, or with an error that only an operator can correct.
+/// Runs `session` repeatedly, until it succeeds or fails with an error that only an operator can
+/// correct.
 pub(crate) async fn keep_connected<T, F: Future<Output = Result<T, BmcError>>>(
     terminal: &dyn Terminal,
     session: impl Fn() -> F,

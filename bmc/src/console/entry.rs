@@ -1,4 +1,5 @@
-//! Which SSH port and which command lead to the serial console. In doubt there is none: a wrong guess is the shell of the BMC.
+//! Chooses the SSH port and the command that open the serial console. If they are not certain, it
+//! returns an error, because a wrong guess would give the user the shell of the BMC.
 
 use crate::redfish::console::Offer;
 use serde_json::Value;
@@ -14,7 +15,8 @@ pub(super) fn uses_shell(offer: &Offer, port: u16, command: &str) -> bool {
     !command.is_empty() || port == port_of(&offer.shell).unwrap_or(SSH_PORT)
 }
 
-/// Completes the port and the command of `driver_info`. An empty command means that the port is the console.
+/// Returns the port and the command, with defaults for those that `driver_info` does not set. An
+/// empty command means that the port leads directly to the console.
 pub(super) fn entry<'a>(
     offer: &'a Offer,
     port: Option<u16>,
@@ -30,7 +32,8 @@ pub(super) fn entry<'a>(
         return Err("SerialConsole.SSH is disabled in its settings");
     }
     let shell_port = port_of(shell).unwrap_or(SSH_PORT);
-    // What the vendor data names leads to the first system.
+    // The defaults in the vendor data open the console of the first system, so they are not used if
+    // the BMC has several systems.
     let usual = Some(&vendor.ssh).filter(|_| !offer.is_shared);
     let named = port_of(serial).or(usual.and_then(|ssh| ssh.port));
     let port = port.or(named).unwrap_or(shell_port);

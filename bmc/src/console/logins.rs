@@ -1,5 +1,5 @@
-//! Failed logins at consoles. Through Nova, a tenant can have a console opened again and again, and a BMC that locks its user
-//! out takes no power commands either.
+//! Limits failed console logins. Through Nova, a tenant can open a console repeatedly, and a BMC
+//! that locks its user out also refuses power commands.
 
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::BmcError;
@@ -9,14 +9,15 @@ use tokio::time::Instant;
 
 /// How long a failure counts. BMCs count failures for some minutes.
 const REMEMBER: Duration = Duration::from_secs(600);
-/// Passwords that may stay without an answer. One does if a console is disabled during its login; BMCs lock after three or more.
+/// How many password attempts may remain unconfirmed. An attempt remains unconfirmed if the console
+/// is disabled during its login. BMCs lock the user out after three or more failures.
 const UNANSWERED_MAX: usize = 2;
 
 /// The recent logins that have not succeeded; a few for each console at most.
 #[derive(Debug, Default)]
 pub(crate) struct Logins(Mutex<Vec<(ConsoleTarget, Instant)>>);
 
-/// Those with one `driver_info`.
+/// A view of `Logins` for one console target.
 #[derive(Clone, Copy)]
 pub(crate) struct Login<'a>(&'a Logins, &'a ConsoleTarget);
 
@@ -37,7 +38,8 @@ impl Login<'_> {
         all.iter().filter(|(target, _)| target == self.1).count() >= UNANSWERED_MAX
     }
 
-    /// Runs something that logs in, unless that has failed lately.
+    /// Runs a login `attempt`, unless logins to this target have failed recently. A refused login
+    /// blocks further attempts.
     pub(super) async fn guard<T>(
         self,
         bmc: &str,
@@ -57,7 +59,8 @@ impl Login<'_> {
         outcome
     }
 
-    /// Whether the password may be sent now. It counts as a failure until it is [`accepted`](Self::accepted).
+    /// Whether the password may be sent now. It counts as a failure until it is
+    /// [`accepted`](Self::accepted).
     pub(super) fn may_send(self) -> bool {
         let mut all = self.0.recent();
         let may = !self.is_barred(&all);

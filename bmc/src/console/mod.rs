@@ -1,4 +1,5 @@
-//! The consoles of Redfish BMCs. Redfish only says where they are: they have protocols of their own.
+//! The consoles of Redfish BMCs. Redfish only reports where the consoles are; they use other
+//! protocols.
 
 mod entry;
 pub(crate) mod logins;

@@ -1,7 +1,9 @@
-//! Keeps the users of a console out of the shell of the BMC, which many BMCs return to when the console ends.
+//! Keeps the users of a console out of the shell of the BMC, which many BMCs return to when the
+//! console ends.
 //!
-//! The keys that end the console are not sent. If it ends anyway, the prompt of the shell ends the session. Enter waits for a
-//! moment, so that the prompt is seen before a command is complete.
+//! Keys that would end the console are not sent. If the console ends anyway, baton detects the
+//! shell prompt and closes the session. Enter is sent with a short delay, so that the prompt is
+//! detected before the user can complete a shell command.
 
 use crate::vendor::SshConsole;
 use baton_model::port::console::Terminal;
@@ -14,11 +16,13 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 pub(super) type Failure = Box<dyn Error + Send + Sync>;
 
-/// How long the prompt has to stay away after the command. An iLO announces the console, and then finds it in use.
+/// The console counts as open if no prompt appears for this long after the command. An iLO first
+/// announces the console, and only then detects that it is in use.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Between the last key and Enter: many round trips, and about the time between two keys of a person.
+/// Delay between the last key and Enter: many round trips, and about the time between two
+/// keystrokes of a person.
 const BEFORE_ENTER: Duration = Duration::from_millis(250);
-/// Keys that are taken at once: a line.
+/// Maximum number of keys read from the terminal at once: about one line.
 const KEYS_MAX: usize = 128;
 /// Output that is held back while the console opens: five seconds at 115,200 baud.
 const HELD_MAX: usize = 64 << 10;
@@ -118,7 +122,7 @@ impl Shell {
                 String::from_utf8_lossy(&shell.held[shell.held.len().saturating_sub(TAIL)..]);
             return Err(format!("{error}; the BMC printed {words:?}").into());
         }
-        // From here on the machine may print, so errors quote nothing.
+        // From here on the output may come from the machine, so errors do not quote it.
         match timeout(SETTLE, shell.until_prompt()).await {
             Ok(ended) => ended.and(Err(NOT_OPEN.into())),
             Err(_) => Ok(shell),
@@ -152,7 +156,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Reads once, and says whether the prompt has come.
+    /// Reads output once into `held`, and returns whether the prompt has appeared.
     async fn hold(&mut self) -> Result<bool, Failure> {
         let bytes = read(&mut self.output).await?;
         self.held.extend(&bytes);
@@ -165,7 +169,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Carries output and keys until the console ends.
+    /// Relays output and keys until the console ends.
     pub(super) async fn relay(mut self, terminal: &dyn Terminal) -> Result<Infallible, Failure> {
         terminal.printed(&std::mem::take(&mut self.held));
         terminal.connected(Ok(()));

@@ -22,14 +22,17 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-/// For each of connecting, logging in and opening the console: as long as a slow Redfish request.
+/// Timeout for each of connecting, logging in and opening the console: as long as a slow Redfish
+/// request.
 const STEP_MAX: Duration = Duration::from_secs(30);
-/// Between two looks whether this conductor may take the console: about as long as a takeover.
+/// Interval for checking whether this conductor may take the console: about as long as a takeover.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Rounds of a keyboard-interactive login: a notice, the password, another notice, and the verdict.
+/// Maximum rounds of a keyboard-interactive login: a notice, the password, another notice, and the
+/// result.
 const ROUNDS_MAX: usize = 4;
 
-/// The cheap ones first. The library's own list lacks the NIST curves, and prefers groups of 8,192 bits.
+/// Key exchange algorithms, cheapest first. The library's own list lacks the NIST curves, and
+/// prefers groups of 8,192 bits.
 const KEY_EXCHANGES: &[kex::Name] = &[
     kex::CURVE25519,
     kex::CURVE25519_PRE_RFC_8731,
@@ -42,7 +45,8 @@ const KEY_EXCHANGES: &[kex::Name] = &[
     kex::EXTENSION_OPENSSH_STRICT_KEX_AS_CLIENT,
 ];
 
-/// Keeps the console connected to `terminal` until the future is dropped, or only an operator can help.
+/// Keeps the console connected to `terminal` until the future is dropped, or an error occurs that
+/// an operator must fix.
 pub(crate) async fn console(
     redfish: &RedfishClient,
     target: &Arc<SshTarget>,
@@ -116,7 +120,8 @@ async fn session(
     shell.relay(terminal).await
 }
 
-/// Ends the connection. The library has it in a task of its own, which would wait for a silent BMC for ever.
+/// Shuts the socket down when dropped. The SSH library runs the connection in a separate task,
+/// which would wait forever for an unresponsive BMC.
 struct Hangup(Socket);
 
 impl Drop for Hangup {
@@ -162,7 +167,8 @@ impl client::Handler for HostKey {
     }
 }
 
-/// Sends the password once at most, with one method: each refusal counts towards a lockout.
+/// Logs in with one method and sends the password at most once, because each refusal counts towards
+/// a lockout.
 async fn log_in(
     ssh: &mut Handle<HostKey>,
     target: &SshTarget,
@@ -180,7 +186,7 @@ async fn log_in(
             return Ok(false);
         }
         return match ssh.authenticate_password(user, password).await? {
-            // This is how the library tells of a closed connection.
+            // The library reports a closed connection as a failure with no remaining methods.
             AuthResult::Failure {
                 remaining_methods, ..
             } if remaining_methods.is_empty() => {

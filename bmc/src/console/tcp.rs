@@ -1,14 +1,16 @@
-//! Connections that may be silent for days.
+//! TCP settings for console connections, which may be idle for days.
 
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Silence after which TCP checks the connection, as with IPMI: a BMC tells nobody of a restart.
+/// Idle time before a TCP keepalive, the same as for IPMI consoles. A BMC does not notify its
+/// clients when it restarts.
 const PROVE_EVERY: Duration = Duration::from_secs(10);
 
-/// Sends each key at once, and ends the connection when its other end is gone.
+/// Enables `TCP_NODELAY`, so that each key is sent at once, and keepalives, so that a dead peer is
+/// detected.
 pub(super) fn interactive(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     let checks = TcpKeepalive::new()

@@ -1,4 +1,5 @@
-//! The link to the BMC's own viewer. Nothing that the BMC says gets into it, and no credentials: its user logs in there.
+//! The link to the BMC's own console viewer. The link contains no data from the BMC and no
+//! credentials; the user logs in at the BMC.
 
 use super::logins::Login;
 use crate::reconnect::keep_connected;
@@ -9,7 +10,7 @@ use baton_model::machine::BmcError;
 use baton_model::port::console::Terminal;
 use std::sync::Arc;
 
-/// Asks until the BMC has said whether it has one.
+/// Passes the link to `terminal`. Retries until the BMC has reported whether it has a viewer.
 pub(crate) async fn find(
     redfish: &RedfishClient,
     target: &Arc<RedfishTarget>,

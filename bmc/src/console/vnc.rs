@@ -1,5 +1,5 @@
-//! Relays the VNC server of a BMC (RFC 6143). baton logs in there, and offers the client version 3.8 without a login, which is
-//! what Nova's proxy asks for. After that, bytes pass unchanged.
+//! Relays the VNC server of a BMC (RFC 6143). baton logs in there, and offers the client version
+//! 3.8 without a login, which is what Nova's proxy asks for. After that, bytes pass unchanged.
 
 use super::logins::Login;
 use super::tcp::interactive;
@@ -19,10 +19,11 @@ const VERSION: &[u8; 12] = b"RFB 003.008\n";
 /// Security types (§7.2).
 const NONE: u8 = 1;
 const PASSWORD: u8 = 2;
-/// For each of the two handshakes, which take three round trips.
+/// Timeout for each of the two handshakes, which take three round trips.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(15);
 
-/// Ends when one side leaves. Only a failure to log in is an error.
+/// Relays between `client` and the VNC server until one side disconnects. Only a failure to log in
+/// is an error.
 pub(crate) async fn relay(
     bmc: &RedfishTarget,
     vnc: &VncTarget,
@@ -72,7 +73,7 @@ async fn greet(client: std::net::TcpStream) -> io::Result<TcpStream> {
     Ok(client)
 }
 
-/// `None` if the password is refused.
+/// Connects and logs in to the VNC server. Returns `None` if the password is refused.
 async fn log_in(bmc: &str, vnc: &VncTarget, login: Login<'_>) -> io::Result<Option<TcpStream>> {
     let (mut server, mut version) = (
         interactive(TcpStream::connect((bmc, vnc.port)).await?)?,

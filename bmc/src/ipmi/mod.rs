@@ -1,7 +1,8 @@
 //! Native IPMI over LAN: IPMI 2.0 RMCP+ with cipher suites 3 and 17.
 //!
-//! [`wire`] knows bytes and no sockets, [`session`] knows a conversation and no clock, [`client`] has the sockets and
-//! the clock and decides nothing.
+//! [`wire`] encodes and decodes packets. [`session`] is the protocol state machine for one BMC,
+//! without I/O or a clock. [`client`] has the sockets and the clock, and makes no protocol
+//! decisions.
 
 pub mod client;
 pub mod session;

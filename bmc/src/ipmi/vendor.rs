@@ -1,15 +1,15 @@
-//! What Get Device ID says about who made the BMC.
+//! Vendor information derived from the response to Get Device ID.
 
 use super::wire::command::DeviceId;
 use crate::vendor::Vendor;
 use baton_model::machine::BmcIdentity;
 
-/// Its maker's own selector of a disk with UEFI, if it has one.
+/// Returns the vendor-specific boot device selector for a UEFI disk, if the vendor has one.
 pub(super) fn uefi_disk(device: &DeviceId) -> Option<u8> {
     Vendor::for_number(device.manufacturer)?.0.uefi_disk
 }
 
-/// The identity as the port tells it.
+/// Converts the response into the `BmcIdentity` of the `Machines` port.
 pub(super) fn identity(device: &DeviceId) -> BmcIdentity {
     BmcIdentity {
         vendor: Vendor::for_number(device.manufacturer).map(|(_, name)| name.into()),

@@ -1,4 +1,5 @@
-//! The firmware of network cards. Sources: DSP2046 NetworkAdapter; Ironic `redfish/firmware.py` for their names.
+//! The firmware of network cards. Sources: DSP2046 NetworkAdapter; Ironic `redfish/firmware.py` for
+//! their names.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -8,7 +9,7 @@ use tokio::time::Instant;
 /// Most cards that are read. A server with eight GPUs has ten.
 const CARDS_MAX: usize = 32;
 
-/// A card as a firmware component with its name, if it tells a version.
+/// Converts a card into a named firmware component, if the card reports a version.
 fn component(card: &Value) -> Option<(String, Value)> {
     let mut controllers = card["Controllers"].as_array()?.iter();
     let version = controllers.find_map(|one| answer::text(one, "FirmwarePackageVersion"))?;
@@ -22,8 +23,9 @@ fn component(card: &Value) -> Option<(String, Value)> {
 }
 
 impl Conversation<'_> {
-    /// The cards in the chassis of a system; none if they cannot be read in half of the time that is left. HPE fails at them until
-    /// the machine has booted, which must not hide the BIOS.
+    /// Reads the cards in the chassis of a system. Returns none if that fails or takes more than
+    /// half of the remaining time. On HPE this read fails until the machine has booted, which must
+    /// not prevent reading the BIOS.
     pub(super) async fn read_adapters(&mut self, system: &Value) -> Vec<(String, Value)> {
         let limit = self.turn.deadline.duration_since(Instant::now()) / 2;
         let read = async {

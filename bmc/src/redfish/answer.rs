@@ -1,9 +1,9 @@
-//! Reads the JSON that a BMC sends. Every function here is total: whatever the bytes are, the outcome is a value or a
-//! reason, and what comes out is bounded.
+//! Parses the JSON that a BMC sends. No function here panics: any input gives a value or an error,
+//! and all output is bounded.
 //!
-//! The power state has a parser of its own that looks at two fields and skips the rest without allocating, because it
-//! runs for every machine every minute. Everything else is read once per machine and goes through `serde_json::Value`,
-//! whose nesting is limited to 128.
+//! The power state has its own parser, which reads two fields and skips the rest without
+//! allocating, because it runs for every machine every minute. Everything else is read once per
+//! machine and goes through `serde_json::Value`, whose nesting is limited to 128.
 
 use super::reset_type::{ResetSet, ResetType};
 use baton_model::machine::{Health, PowerReading};
@@ -16,17 +16,20 @@ use std::fmt;
 
 /// Longest link that is followed; real ones stay under 100 bytes.
 pub(super) const LINK_BYTES_MAX: usize = 1024;
-/// Most systems that are looked at; the largest blade enclosures hold 64.
+/// Maximum members read from a collection, such as the systems; the largest blade enclosures
+/// hold 64.
 pub(super) const MEMBERS_MAX: usize = 1024;
-/// Most characters of a BMC's own words that go into an error; a `last_error` should stay readable.
+/// Maximum characters of text from a BMC that go into an error; a `last_error` should stay
+/// readable.
 pub(super) const TEXT_CHARS_MAX: usize = 300;
-/// Most extended messages of one error that are shown; the first names the cause, the others repeat it.
+/// Most extended messages of one error that are shown; the first names the cause, the others repeat
+/// it.
 const MESSAGES_MAX: usize = 3;
 
-/// The power state and the health in a ComputerSystem.
+/// Parses the power state and the health from a ComputerSystem.
 ///
 /// # Errors
-/// What is wrong with the text, if it is no JSON object.
+/// A description of the problem, if `body` is not a JSON object.
 pub(super) fn power_and_health(body: &[u8]) -> Result<(PowerReading, Option<Health>), String> {
     #[derive(serde::Deserialize)]
     struct System {
@@ -35,7 +38,8 @@ pub(super) fn power_and_health(body: &[u8]) -> Result<(PowerReading, Option<Heal
         #[serde(rename = "Status", default)]
         status: Value,
     }
-    /// For a BMC whose `Status` cannot be read, because it is there twice, say.
+    /// Fallback for a BMC whose `Status` cannot be parsed, for example because the key appears
+    /// twice.
     #[derive(serde::Deserialize)]
     struct OnlyPower {
         #[serde(rename = "PowerState", default)]
@@ -66,7 +70,8 @@ impl Default for Reading {
 impl<'de> Deserialize<'de> for Reading {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct AnyType;
-        /// Everything but a text is an unknown state; it is still read to its end.
+        /// Any JSON type other than a string is an unknown state. The value is still consumed
+        /// completely.
         const UNKNOWN: Reading = Reading(PowerReading::Unknown);
         impl<'de> Visitor<'de> for AnyType {
             type Value = Reading;
@@ -104,8 +109,8 @@ impl<'de> Deserialize<'de> for Reading {
     }
 }
 
-/// What a word of `PowerState` means (DSP2046, `Resource.PowerState`). A machine that is `Paused` has power. Words of the
-/// future mean nothing.
+/// Converts a value of `PowerState` (DSP2046, `Resource.PowerState`). A machine that is `Paused`
+/// has power. Other values give `Unknown`.
 fn reading_of(word: &str) -> PowerReading {
     match word {
         "On" | "Paused" => PowerReading::On,
@@ -116,13 +121,13 @@ fn reading_of(word: &str) -> PowerReading {
     }
 }
 
-/// A body as text. Bytes that are no UTF-8 are replaced: some BMCs send serial numbers that were never written (DMTF/libredfish
-/// issue 108), or names in Latin-1.
+/// Decodes a body as text. Invalid UTF-8 is replaced: some BMCs send uninitialised serial numbers
+/// (DMTF/libredfish issue 108), or names in Latin-1.
 fn text_of(body: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(body)
 }
 
-/// Serde reads a struct from a list as well; a resource is an object.
+/// Checks that the body is a JSON object. Serde would also deserialize a struct from an array.
 fn require_object(body: &[u8]) -> Result<(), String> {
     match body.iter().find(|byte| !byte.is_ascii_whitespace()) {
         Some(b'{') => Ok(()),
@@ -132,17 +137,17 @@ fn require_object(body: &[u8]) -> Result<(), String> {
     }
 }
 
-/// Any resource.
+/// Parses any resource.
 ///
 /// # Errors
-/// What is wrong with the text, if it is no JSON object.
+/// A description of the problem, if `body` is not a JSON object.
 pub(super) fn resource(body: &[u8]) -> Result<Value, String> {
     require_object(body)?;
     serde_json::from_str(&text_of(body)).map_err(|error| format!("not a JSON object: {error}"))
 }
 
-/// A link as a path on the BMC that sent it. Hosts in links are dropped: behind a port forward they are wrong, and
-/// following them would carry credentials elsewhere.
+/// Converts a link into a path on the BMC that sent it. The host is dropped: behind a port forward
+/// it is wrong, and following it would send credentials elsewhere.
 #[must_use]
 pub(super) fn link(text: &str) -> Option<Uri> {
     let path = match text.split_once("://") {
@@ -168,7 +173,7 @@ pub(super) fn link_at(resource: &Value, pointer: &str) -> Option<Uri> {
         .and_then(link)
 }
 
-/// The links in a collection's `Members`; odd entries are left out.
+/// Returns the links in a collection's `Members`; malformed entries are skipped.
 #[must_use]
 pub(super) fn members(collection: &Value) -> Vec<Uri> {
     collection
@@ -181,14 +186,14 @@ pub(super) fn members(collection: &Value) -> Vec<Uri> {
         .collect()
 }
 
-/// What a ComputerSystem says about its resets.
+/// The reset action of a ComputerSystem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ResetAction {
     /// Where to post.
     pub(super) target: Uri,
     /// The allowed values; `None` if the resource names none.
     pub(super) allowed: Option<ResetSet>,
-    /// Where the allowed values are, if they are elsewhere.
+    /// The ActionInfo resource that lists the allowed values, if there is one.
     pub(super) action_info: Option<Uri>,
 }
 
@@ -219,7 +224,7 @@ pub(super) fn action_info(info: &Value) -> Option<ResetSet> {
         .and_then(reset_set)
 }
 
-/// A list of reset words as a set; an empty list names nothing.
+/// Converts a list of `ResetType` values into a set; `None` for an empty list.
 fn reset_set(values: &Value) -> Option<ResetSet> {
     let values = values.as_array().filter(|values| !values.is_empty())?;
     Some(
@@ -231,20 +236,21 @@ fn reset_set(values: &Value) -> Option<ResetSet> {
     )
 }
 
-/// A text field, trimmed and cut; `None` if it is absent, empty or no text.
+/// Returns a text field, trimmed and truncated; `None` if it is absent, empty or not a string.
 #[must_use]
 pub(super) fn text(resource: &Value, key: &str) -> Option<Box<str>> {
     let text = printable(resource.get(key)?.as_str()?.trim());
     (!text.is_empty()).then(|| text.into_boxed_str())
 }
 
-/// The words of an error answer: code, message and the extended messages. Empty if the body is no Redfish error.
+/// Returns the text of an error response: code, message and the extended messages. Empty if the
+/// body is not a Redfish error.
 #[must_use]
 pub(super) fn error_words(body: &[u8]) -> String {
     let Ok(answer) = resource(body) else {
         return String::new();
     };
-    // DSP0266 wraps the error; some BMCs answer with the bare list.
+    // DSP0266 wraps the error in an `error` object; some BMCs omit the wrapper.
     let error = answer.get("error").unwrap_or(&answer);
     let mut words = Vec::new();
     for key in ["code", "message"] {
@@ -252,7 +258,8 @@ pub(super) fn error_words(body: &[u8]) -> String {
             words.push(text);
         }
     }
-    // Some iDRACs send one message in place of a list (sushy release note fix-extended-info-error-handling).
+    // Some iDRACs send one message in place of a list (sushy release note
+    // fix-extended-info-error-handling).
     let extended = match error.get("@Message.ExtendedInfo") {
         Some(Value::Array(list)) => list.as_slice(),
         Some(one) => std::slice::from_ref(one),
@@ -270,7 +277,7 @@ pub(super) fn error_words(body: &[u8]) -> String {
     words.join(": ")
 }
 
-/// A text of unknown origin on one line, without control characters, cut to [`TEXT_CHARS_MAX`].
+/// Sanitises untrusted text: one line, without control characters, truncated to [`TEXT_CHARS_MAX`].
 #[must_use]
 pub(super) fn printable(text: &str) -> String {
     let mut out: String = text

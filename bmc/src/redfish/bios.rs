@@ -1,7 +1,9 @@
-//! Changes of BIOS settings. Sources: DSP2046 Bios; DSP0266 §Settings resource; Ironic `redfish/bios.py`.
+//! Changes of BIOS settings. Sources: DSP2046 Bios; DSP0266 §Settings resource; Ironic
+//! `redfish/bios.py`.
 //!
-//! A change goes to the resource that holds pending settings and takes effect at the next start. Users write values as the
-//! table shows them, as text; they are sent in the type that the setting has.
+//! A change goes to the resource that holds pending settings and takes effect at the next start.
+//! Users write values as the table shows them, as text; they are sent in the type that the setting
+//! has.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -10,10 +12,10 @@ use baton_model::machine::BmcError;
 use hyper::Uri;
 use serde_json::{Map, Value, json};
 
-/// Names in a message that lists settings.
+/// Maximum setting names listed in an error message.
 const NAMES_MAX: usize = 8;
 
-/// A wanted value in the type of the present one.
+/// Converts the `wanted` value to the JSON type of the `present` value, if possible.
 fn typed(wanted: &Value, present: &Value) -> Value {
     let read = match (wanted, present) {
         (Value::String(text), Value::Bool(_)) => match text.to_ascii_lowercase().as_str() {
@@ -33,7 +35,7 @@ fn typed(wanted: &Value, present: &Value) -> Value {
     read.unwrap_or_else(|| wanted.clone())
 }
 
-/// What a PATCH is to carry; an error names the settings that the machine does not have.
+/// Builds the body of the PATCH. The error names the settings that the machine does not have.
 fn wish(bios: &Value, wanted: &Map<String, Value>) -> Result<Value, String> {
     let present = bios.get("Attributes").and_then(Value::as_object);
     let find = |name: &str| present.and_then(|all| all.get(name));
@@ -64,7 +66,7 @@ fn wish(bios: &Value, wanted: &Map<String, Value>) -> Result<Value, String> {
 }
 
 impl Conversation<'_> {
-    /// The Bios resource and where it is.
+    /// Reads the Bios resource, and returns its path and content.
     pub(super) async fn bios(&mut self) -> Result<(Uri, Value), BmcError> {
         let system = self.read_system().await?;
         let path = answer::link_at(&system, "/Bios");
@@ -73,7 +75,7 @@ impl Conversation<'_> {
         Ok((path, bios))
     }
 
-    /// Has settings changed at the next start.
+    /// Requests a change of settings, which takes effect at the next boot.
     pub(super) async fn apply_bios(&mut self, wanted: &Json) -> Result<(), BmcError> {
         let (path, bios) = self.bios().await?;
         let body = wish(&bios, &wanted.to_map()).map_err(|why| self.unsupported(&why))?;
@@ -81,7 +83,7 @@ impl Conversation<'_> {
         self.change_unread(&pending.unwrap_or(path), &body).await
     }
 
-    /// Has all settings reset at the next start.
+    /// Requests a reset of all settings, which takes effect at the next boot.
     pub(super) async fn reset_bios(&mut self) -> Result<(), BmcError> {
         let (_, bios) = self.bios().await?;
         let target = bios

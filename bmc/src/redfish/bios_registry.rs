@@ -1,6 +1,7 @@
-//! The attribute registry of a BIOS: what each setting can be. Sources: DSP2046 AttributeRegistry and MessageRegistryFile.
+//! The attribute registry of a BIOS, which gives the type and limits of each setting. Sources:
+//! DSP2046 AttributeRegistry and MessageRegistryFile.
 //!
-//! Most of a registry is help texts, menus and settings of other models. They are skipped while it is parsed.
+//! Most of a registry is help texts, menus and settings of other models. The parser skips these.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -19,11 +20,14 @@ use uuid::Uuid;
 
 /// Largest registry, packed or unpacked: ten times that of an HPE DL325.
 const BYTES_MAX: usize = 8 << 20;
-/// Most objects and lists in it. Parsed, each takes some hundred bytes, however short it is in the file.
+/// Maximum objects and arrays in a registry. Once parsed, each takes a few hundred bytes, however
+/// short it is in the file.
 const NESTED_MAX: usize = 200_000;
-/// Registries that a conductor loads at the same time, so that a new fleet takes at most 256 MiB for them.
+/// Registries that a conductor loads at the same time, so that a new fleet takes at most 256 MiB
+/// for them.
 pub(super) const AT_ONCE_MAX: usize = 32;
-/// The BMC gets no other call meanwhile, and a power command waits 30 s at most.
+/// Time limit for loading a registry. The BMC gets no other call meanwhile, and a power command
+/// waits 30 s at most.
 const TIME_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Deserialize)]
@@ -79,7 +83,8 @@ impl Attribute {
     }
 }
 
-/// What a registry says of these settings, as far as it fits into one object.
+/// Extracts the descriptions of `settings` from a registry file, as many as fit into one stored
+/// object.
 fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
     let mut unpacked = Vec::new();
     // iLO sends gzip (RFC 1952), whatever the request accepts.
@@ -99,7 +104,7 @@ fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
         return Err(format!("it has more than {NESTED_MAX} objects and lists"));
     }
     let registry: Registry = serde_json::from_str(&String::from_utf8_lossy(file))
-        // The parser's own text may quote megabytes.
+        // The parser's own error message may quote megabytes, so only the position is reported.
         .map_err(|error| {
             format!(
                 "it is no attribute registry (line {}, column {})",
@@ -128,7 +133,8 @@ fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
     Ok(BiosRegistry { id, body })
 }
 
-/// The file that is named like the registry. Dell lists it with another version, and sushy-tools without the model.
+/// Finds the file whose id best matches the registry's name. Dell lists it with another version,
+/// and sushy-tools without the model.
 fn file_of(name: &str, files: Vec<Uri>) -> Option<Uri> {
     let likeness = |file: &Uri| {
         let id = file.path().trim_end_matches('/').rsplit('/').next()?;
@@ -142,7 +148,7 @@ fn file_of(name: &str, files: Vec<Uri>) -> Option<Uri> {
     alike.max_by_key(|file| likeness(file))
 }
 
-/// Where the BMC itself has the file, in English if possible.
+/// Returns the path of the BMC's own copy of the file, in English if possible.
 fn location_of(file: &Value) -> Option<Uri> {
     let places = file["Location"].as_array()?;
     let is_english = |place: &&Value| {
@@ -155,7 +161,8 @@ fn location_of(file: &Value) -> Option<Uri> {
 }
 
 impl Conversation<'_> {
-    /// A BMC that fails at its registry is no failing BMC, so this is only logged.
+    /// Reads the registry. A failure is only logged, because it does not mean that the BMC is
+    /// failing.
     pub(super) async fn read_bios_registry(&mut self) -> Result<Answer, BmcError> {
         let (_, bios) = self.bios().await?;
         let shared = self.shared;

@@ -1,5 +1,5 @@
-//! What the machine boots from: the boot override and secure boot. Sources: DSP2046 ComputerSystem `Boot` and SecureBoot,
-//! Ironic `redfish/management.py`; what vendors want besides is in their files.
+//! The boot override and secure boot. Sources: DSP2046 ComputerSystem `Boot` and SecureBoot, Ironic
+//! `redfish/management.py`. Vendor quirks are in the vendor data files.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -9,7 +9,8 @@ use baton_model::machine::{BmcError, BootDevice, BootMode, BootOrder, BootState}
 use baton_model::node::ramdisk::is_medium_url;
 use serde_json::{Map, Value, json};
 
-/// `BootSourceOverrideTarget` of each device. Where a device has several words, the first is the standard's.
+/// `BootSourceOverrideTarget` of each device. Where a device has several values, the first is the
+/// standard one.
 const TARGETS: [(BootDevice, &str); 6] = [
     (BootDevice::Pxe, "Pxe"),
     (BootDevice::Disk, "Hdd"),
@@ -26,7 +27,7 @@ const fn word_of(mode: BootMode) -> &'static str {
     }
 }
 
-/// What a BMC says about the next boot.
+/// Converts the boot override into a `BootState`.
 fn state_of(overrides: &Overrides) -> BootState {
     let target = overrides.get("Target");
     BootState {
@@ -48,11 +49,12 @@ fn state_of(overrides: &Overrides) -> BootState {
     }
 }
 
-/// The word for a device at this machine, if it boots from it.
+/// Returns the `BootSourceOverrideTarget` for `device`, or `None` if this machine cannot boot from
+/// it.
 fn target_of<'a>(overrides: &Overrides, device: BootDevice, vendor: &'a Vendor) -> Option<&'a str> {
     let allowed = overrides.allowed();
     let model = answer::text(&overrides.system, "Model").unwrap_or_default();
-    // A vendor's own word counts only where the BMC offers it.
+    // A vendor-specific value is used only if the BMC lists it as allowed.
     let own = vendor
         .cd_target(&model)
         .filter(|word| device == BootDevice::Cdrom && allowed.contains(word));
@@ -61,7 +63,7 @@ fn target_of<'a>(overrides: &Overrides, device: BootDevice, vendor: &'a Vendor) 
     own.or_else(|| usual.filter(|word| allowed.is_empty() || allowed.contains(word)))
 }
 
-/// What a change of the device is to carry.
+/// Returns the `Boot` properties to send in order to change the boot device.
 fn wish(
     overrides: &Overrides,
     order: BootOrder,
@@ -87,7 +89,7 @@ fn wish(
 }
 
 impl Conversation<'_> {
-    /// What the machine boots from, in which mode, and whether only signed code.
+    /// Reads the boot device, the boot mode and the secure boot state.
     pub(super) async fn read_boot(&mut self) -> Result<BootState, BmcError> {
         let overrides = self.read_overrides().await?;
         let mut state = state_of(&overrides);
@@ -112,14 +114,15 @@ impl Conversation<'_> {
         {
             return Ok(());
         }
-        // The address of a former ramdisk leads nowhere. One that the operator has set stays.
+        // Clear the URL of a previous ramdisk, which is no longer served. A URL that the operator
+        // has set is kept.
         let former = overrides.http_uri().and_then(Value::as_str);
         let is_stale = order.device == BootDevice::UefiHttp && former.is_some_and(is_medium_url);
         self.override_boot(overrides, order, is_stale.then_some(Value::Null))
             .await
     }
 
-    /// Has the firmware fetch an image and boot it.
+    /// Configures UEFI HTTP boot from `image`.
     pub(super) async fn boot_over_http(
         &mut self,
         order: BootOrder,
@@ -127,7 +130,8 @@ impl Conversation<'_> {
     ) -> Result<(), BmcError> {
         self.image = Some(image.into());
         let overrides = self.read_overrides().await?;
-        // As in sushy. A BMC may ignore a property that it does not know, and the machine would boot what DHCP names.
+        // Fail, as sushy does. A BMC may silently ignore an unsupported property, and the machine
+        // would then boot the URL from DHCP.
         if overrides.http_uri().is_none() {
             return Err(self.unsupported(
                 "its system has no HttpBootUri; set boot_interface to redfish-virtual-media",

@@ -1,4 +1,5 @@
-//! One call of the port is one turn with the BMC. Which Redfish requests it takes stands in the module of its subject.
+//! Dispatches each `Call` of the `Machines` port. The Redfish requests for a call are in the module
+//! of its subject.
 
 use super::conversation::Conversation;
 use super::{RedfishClient, Turn};
@@ -8,11 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl RedfishClient {
-    /// Makes one call. A command that is bound to a session leaves on that session and on no other: if somebody ended it,
-    /// the BMC refuses the command, and so does this call. This is the fence against a caller that wakes up late.
+    /// Makes one call. A command that is bound to a session is sent only in that session. If the
+    /// session was closed, the BMC refuses the command and this call fails. This fences a caller
+    /// that resumes after a long pause.
     ///
     /// # Errors
-    /// [`BmcError::SessionOver`] once the session of a command is over; else see [`BmcError`].
+    /// [`BmcError::SessionOver`] if the BMC session of a command has ended; otherwise see
+    /// [`BmcError`].
     pub async fn call(
         &self,
         target: &Arc<RedfishTarget>,
@@ -38,7 +41,8 @@ impl RedfishClient {
             let mut talk = turn.talk(&self.shared, &mut held);
             let result = match call {
                 Call::ReadPower => talk.power().await,
-                // Boxed: every read of the power state would carry the size of what is rare.
+                // Boxed, because otherwise the future of every power state read would be as large
+                // as that of the rare calls.
                 rare => Box::pin(talk.make(rare)).await,
             };
             self.release(held);

@@ -1,7 +1,8 @@
-//! Changes of resources: one PATCH that names the version it is meant for, and what the answer means. Sources: DSP0266
-//! §ETags; sushy `connector.py`.
+//! Changes resources with a conditional PATCH, and interprets the response. A "version" here is an
+//! ETag. Sources: DSP0266 §ETags; sushy `connector.py`.
 //!
-//! Some BMCs send versions that they do not accept back: a weak one is tried as a strong one, and then none is named.
+//! Some BMCs reject the ETags that they sent themselves. So a weak ETag is retried as a strong one,
+//! and finally the request is sent without `If-Match`.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -16,12 +17,12 @@ use serde_json::Value;
 /// The one request that starts a job.
 pub(super) struct Order {
     pub(super) target: Uri,
-    /// What is posted; without it the target is deleted.
+    /// The body of a POST. If it is `None`, the request is a DELETE.
     pub(super) body: Option<Value>,
     pub(super) at_restart: bool,
 }
 
-/// A strong version made of a weak one (RFC 9110 §8.8.1).
+/// Converts a weak ETag into a strong one (RFC 9110 §8.8.1); `None` if it is not weak.
 fn strengthened(version: &HeaderValue) -> Option<HeaderValue> {
     let strong = version.to_str().ok()?.strip_prefix("W/")?;
     HeaderValue::from_str(strong).ok()
@@ -35,7 +36,8 @@ pub(super) fn version_in(headers: &HeaderMap) -> Option<HeaderValue> {
 }
 
 impl Conversation<'_> {
-    /// One change, meant for a version of the resource.
+    /// Sends a PATCH with `version` in `If-Match`. After a 412, retries with the strong ETag and
+    /// then without one.
     pub(super) async fn change(
         &mut self,
         path: &Uri,
@@ -92,13 +94,13 @@ impl Conversation<'_> {
         }
     }
 
-    /// Changes a resource that was not read before.
+    /// Reads a resource for its ETag, changes it, and checks the response.
     pub(super) async fn change_unread(&mut self, path: &Uri, body: &Value) -> Result<(), BmcError> {
         let answer = self.try_change(path, body).await?;
         self.judge_change(&answer)
     }
 
-    /// The same for whoever judges the answer.
+    /// Like `change_unread`, but returns the response of the PATCH for the caller to check.
     pub(super) async fn try_change(
         &mut self,
         path: &Uri,

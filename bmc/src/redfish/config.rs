@@ -1,4 +1,4 @@
-//! What an operator can set about the Redfish client.
+//! The configuration of the Redfish client.
 
 use baton_config::Config;
 use baton_config::sections::RedfishSection;
@@ -7,34 +7,39 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Shortest idle life of a connection: an action is followed by reads some seconds apart.
+/// Minimum idle timeout of a connection: an action is followed by reads that are a few seconds
+/// apart.
 const CONNECTION_IDLE_MIN: Duration = Duration::from_secs(30);
-/// Longest idle life of a connection: after that a BMC has more use for the memory than we for the handshake.
+/// Maximum idle timeout of a connection. Beyond it, freeing the BMC's memory matters more than
+/// saving a handshake.
 const CONNECTION_IDLE_MAX: Duration = Duration::from_secs(3600);
 
-/// What an operator can set. Option names in brackets are Ironic's.
+/// Settings of the Redfish client. Option names in brackets are Ironic's.
 #[derive(Clone, Debug)]
 pub struct RedfishConfig {
-    /// How to log in to a BMC whose node does not say (`[redfish]auth_type`).
+    /// The authentication type for nodes that do not set one (`[redfish]auth_type`).
     pub auth: RedfishAuth,
-    /// Lowest TLS version to speak with a BMC whose node does not say (`[redfish]tls_minimum_version`).
+    /// The minimum TLS version for nodes that do not set one (`[redfish]tls_minimum_version`).
     pub tls_minimum: TlsMinimum,
-    /// Longest time for one TCP connection (`[redfish]connect_timeout`); the call's budget may be shorter.
+    /// Timeout for establishing a TCP connection (`[redfish]connect_timeout`); the call's budget
+    /// may be shorter.
     pub connect_timeout: Duration,
-    /// CA file or directory that `redfish_verify_ca: true` means (`[redfish]verify_ca`); `None` is the system's.
+    /// CA file or directory that `redfish_verify_ca: true` means (`[redfish]verify_ca`); `None` is
+    /// the system's.
     pub verify_ca: Option<Box<str>>,
-    /// Most open connections. Above it, the one longest unused is closed for each new one.
+    /// Maximum open connections. At the limit, an idle connection is closed for each new one.
     pub connections_max: usize,
     /// A connection unused for this long is closed.
     pub connection_idle: Duration,
-    /// Most BMCs about which anything is remembered.
+    /// Maximum BMCs for which state is cached.
     pub targets_max: usize,
-    /// A BMC unused for this long is logged out of and forgotten.
+    /// If a BMC is unused for this long, its session is closed and its cached state is dropped.
     pub target_idle: Duration,
 }
 
 impl Default for RedfishConfig {
-    /// 100,000 BMCs, each read once a minute, keep their connections; one forgotten read does not close one.
+    /// With the defaults, 100,000 BMCs that are each read once a minute keep their connections,
+    /// even if one read is missed.
     fn default() -> Self {
         Self {
             auth: RedfishAuth::Auto,
@@ -50,7 +55,8 @@ impl Default for RedfishConfig {
 }
 
 impl RedfishConfig {
-    /// Connections outlive one missed read when every BMC is read once in `interval`.
+    /// Sets the idle timeout so that connections survive one missed read, if every BMC is read once
+    /// per `interval`.
     #[must_use]
     pub fn read_every(mut self, interval: Duration) -> Self {
         self.connection_idle =
@@ -78,7 +84,7 @@ impl From<&RedfishSection> for RedfishConfig {
             connection_cache_size,
             verify_ca,
             tls_minimum_version,
-            // How often a node's work is tried again is in `Config::node_knobs`.
+            // Retries of a node's work are part of the node settings, not of this client.
             post_boot_retry_attempts: _,
             post_boot_retry_delay: _,
             // Planned.
@@ -95,8 +101,9 @@ impl From<&RedfishSection> for RedfishConfig {
     }
 }
 
-/// Most connections, whatever is configured: half of the files that this process may open. The store and the API need the
-/// others, and a conductor whose store gets none has to stop. Takes as many as the system allows.
+/// Raises the limit of open files as far as the system allows, and returns half of it as the
+/// maximum number of connections. The store and the API need the other half, and a conductor whose
+/// store cannot open a file has to stop.
 pub(super) fn connections_allowed() -> usize {
     let limit = getrlimit(Resource::Nofile);
     let all = Rlimit {

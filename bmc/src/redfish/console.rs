@@ -1,4 +1,5 @@
-//! What a BMC says about its consoles. Sources: DSP2046 ComputerSystem, Manager and ManagerNetworkProtocol.
+//! Reads which consoles a BMC offers. Sources: DSP2046 ComputerSystem, Manager and
+//! ManagerNetworkProtocol.
 
 use super::answer::members;
 use super::conversation::Conversation;
@@ -11,19 +12,19 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// For a login and five reads. Power commands wait meanwhile.
+/// Time limit for a login and five reads. Power commands wait meanwhile.
 const BUDGET: Duration = Duration::from_secs(30);
 
-/// The consoles of one system. What the BMC does not say is null.
+/// The consoles of one system. Values that the BMC does not report are null.
 pub(crate) struct Offer {
     pub(crate) vendor: &'static Vendor,
     /// `SerialConsole.SSH` of the system.
     pub(crate) serial: Value,
-    /// `SSH` of the manager's protocols: its own shell.
+    /// `SSH` in the manager's network protocols: the shell of the BMC itself.
     pub(crate) shell: Value,
     /// The system or its manager has a `GraphicalConsole` that is enabled.
     pub(crate) has_viewer: bool,
-    /// The BMC has further systems.
+    /// The BMC manages more than one system.
     pub(crate) is_shared: bool,
 }
 

@@ -1,8 +1,10 @@
-//! One caller's turn with one BMC: requests with credentials, and what HTTP statuses mean.
+//! A `Conversation` is one call's exclusive use of one BMC. It sends authenticated requests and
+//! interprets their HTTP statuses.
 //!
-//! Owns the one new login after a session ended, and the repetition of questions that a BMC stumbled on: a resource that is
-//! missing for a moment must not look as if it were not there. What went wrong is put into words in `failure`; which connection
-//! carries a request stands in `delivery`. No command is repeated here: that is the caller's business.
+//! It logs in again once if the session has ended, and retries GET requests after transient
+//! failures, so that a briefly unavailable resource is not mistaken for an absent one. `failure`
+//! builds the error messages, and `delivery` chooses the connection. Commands are never retried
+//! here; the caller decides that.
 
 use super::answer;
 use super::exchange::HttpAnswer;
@@ -23,49 +25,53 @@ pub(super) const X_AUTH_TOKEN: HeaderName = HeaderName::from_static("x-auth-toke
 /// A name and value of the header that authenticates a request.
 pub(super) type Credentials = Option<(HeaderName, HeaderValue)>;
 
-/// The message that a session has ended, whatever the status it comes with (DSP0268, Base registry).
+/// The message that a session has ended, whatever the status it comes with (DSP0268, Base
+/// registry).
 const NO_SESSION: &str = "NoValidSession";
 
-/// Pauses before a question is asked again that the BMC stumbled on. sushy asks up to ten times; after this, whoever asked
-/// decides.
+/// Delays before the retries of a GET after a transient failure. sushy tries up to ten times; here
+/// the caller decides after these retries.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(3)];
 
-/// Longest `Retry-After` that is waited for here, with the BMC's only conversation.
+/// Longest `Retry-After` that is waited for here. The wait blocks all other calls to the BMC.
 const PATIENCE_MAX: Duration = Duration::from_secs(5);
 
-/// Longest time for one of many requests, as in Ironic. Lenovo's SR635 needs up to 30 s for its system (check_redfish issue 40), and
-/// changes of BIOS settings take longer.
+/// Timeout for each request in a call with many requests, as in Ironic. Lenovo's SR635 needs up to
+/// 30 s for its system (check_redfish issue 40), and changes of BIOS settings take longer.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
 
-/// What has to be left of the turn after a pause, lest it end in silence and not with the BMC's words: time for a slow answer.
+/// Time that must remain until the deadline after a delay: enough for a slow response. Otherwise
+/// the call would end with a timeout instead of the BMC's error message.
 const REST_MIN: Duration = Duration::from_secs(2);
 
-/// One caller's turn. Holds the link's lock for as long as it lives.
+/// The state of one call to one BMC. The link stays locked for as long as this value lives.
 pub(super) struct Conversation<'a> {
     pub(super) shared: &'a Shared,
     pub(super) link: &'a mut Link,
     pub(super) target: &'a RedfishTarget,
-    /// What the caller wants, when it must end, and how many connections it took.
+    /// The operation, deadline and connection count of the call.
     pub(super) turn: &'a Turn<'a>,
-    /// Questions that the BMC stumbles on are asked again. Reads of the power state and of sensors are not: they come again.
+    /// Whether GET requests are retried after transient failures. Not set for reads of the power
+    /// state and of sensors, which are periodic anyway.
     pub(super) is_patient: bool,
-    /// The BMC has no session for us just now, and basic may stand in for this one turn.
+    /// The BMC cannot open a session right now, so basic authentication is used for this call only.
     pub(super) basic_this_turn: bool,
-    /// The BMC has refused a session in this turn.
+    /// The BMC has refused to open a session during this call.
     pub(super) was_session_refused: bool,
-    /// The version that the next `PATCH` is meant for.
+    /// The ETag for the `If-Match` header of the next `PATCH`.
     pub(super) if_match: Option<HeaderValue>,
-    /// The BMC has accepted our credentials in this turn.
+    /// The BMC has accepted our credentials during this call.
     pub(super) is_known: bool,
-    /// Largest answer that is read, in bytes.
+    /// Maximum size of a response body, in bytes.
     pub(super) body_max: usize,
-    /// When this turn's connection brought its last answer.
+    /// When the last response of this call arrived.
     pub(super) answered_at: Option<Instant>,
-    /// The address of an image, which may hold a secret.
+    /// The URL of the image that this call uses. It may contain a secret, so it is masked in
+    /// errors.
     pub(super) image: Option<Box<str>>,
 }
 
-/// Whether the BMC may answer the same question better in a moment (sushy release note get-retry).
+/// Whether a retry of the same request may succeed in a moment (sushy release note get-retry).
 fn has_stumbled(told: &Result<HttpAnswer, BmcError>) -> bool {
     match told {
         Ok(answer) => {
@@ -79,8 +85,8 @@ fn has_stumbled(told: &Result<HttpAnswer, BmcError>) -> bool {
 }
 
 impl Conversation<'_> {
-    /// Sends a request as the configured user and judges the status. Returned answers are 2xx, or 4xx and 5xx that mean
-    /// different things to different callers; never 3xx, 401, 429 or 503.
+    /// Sends a request as the configured user and checks the status. A returned response is 2xx, or
+    /// a 4xx or 5xx whose meaning depends on the caller; never 3xx, 401, 429 or 503.
     pub(super) async fn request(
         &mut self,
         method: &Method,
@@ -94,7 +100,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// One of many requests: it has a time limit of its own, and a question is asked again where the BMC stumbled.
+    /// Sends a request with its own timeout, and retries a GET after a transient failure.
     async fn request_patiently(
         &mut self,
         method: &Method,
@@ -123,7 +129,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Lets time pass, if enough of the turn is left after it. Says whether it did.
+    /// Sleeps for `pause` if enough time remains until the deadline afterwards. Returns whether it
+    /// slept.
     pub(super) fn rest(&self, pause: Duration) -> impl Future<Output = bool> + use<> {
         let until = Instant::now() + pause;
         let fits = until + REST_MIN < self.turn.deadline;
@@ -160,8 +167,10 @@ impl Conversation<'_> {
                     if Vendor::means_sessions_full(&words) {
                         return Err(self.busy(&answer));
                     }
-                    // 403 is for a user who is known and may not do this (DSP0266 §Status codes). Where that is not sure, it means the
-                    // login: with basic authentication the first request is one, and a session may have ended.
+                    // 403 means that an authenticated user lacks a permission (DSP0266 §Status
+                    // codes). If the user is not known to be authenticated, it is treated as a
+                    // failed login: with basic authentication the first request is the login, and a
+                    // session may have ended.
                     let is_over = status == StatusCode::UNAUTHORIZED || words.contains(NO_SESSION);
                     let is_known = self.is_known || (is_basic && self.link.basic_works);
                     if !is_over && (is_known || self.turn.bound_to.is_some()) {
@@ -183,7 +192,8 @@ impl Conversation<'_> {
                     }
                     self.link.basic_works = false;
                     if self.link.login == Login::Basic {
-                        // With a session service, the next attempt is one failed login instead of two.
+                        // With a session service, the next attempt is one failed login instead of
+                        // two.
                         self.link.login = match self.link.sessions {
                             Some(_) if self.was_session_refused => Login::Session,
                             _ => Login::Unknown,
@@ -199,7 +209,8 @@ impl Conversation<'_> {
                     return Err(self.busy(&answer));
                 }
                 status if status.is_redirection() => return Err(self.redirected(&answer)),
-                // What a BMC cannot tell now is not absent, whatever the status.
+                // A "busy" message means that the resource is temporarily unavailable and not
+                // absent, whatever the status.
                 _ if *method == Method::GET
                     && Vendor::means_busy(&answer::error_words(&answer.body)) =>
                 {
@@ -210,12 +221,12 @@ impl Conversation<'_> {
         }
     }
 
-    /// How this BMC is logged in to.
+    /// Returns the authentication type for this BMC.
     pub(super) fn auth(&self) -> RedfishAuth {
         self.target.auth.unwrap_or(self.shared.auth)
     }
 
-    /// Whether requests of this turn go out with basic authentication.
+    /// Whether the requests of this call use basic authentication.
     pub(super) fn uses_basic(&self) -> bool {
         match self.auth() {
             RedfishAuth::Basic => true,

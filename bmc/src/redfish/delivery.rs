@@ -1,8 +1,8 @@
-//! Which connection carries a request, and where a redirect leads.
+//! Chooses the connection for a request, and follows redirects.
 //!
-//! A connection is kept between requests. The BMC may close it while the next request is on its way, and then nobody knows
-//! whether that was carried out. So what must not happen twice goes only over a connection that was used a moment ago, or over a
-//! new one.
+//! A connection is kept open between requests. The BMC may close it while the next request is in
+//! flight, and it is then unknown whether that request was carried out. So a request that must not
+//! run twice is sent only on a connection that was used a moment ago, or on a new one.
 
 use super::ConnectError;
 use super::answer;
@@ -25,16 +25,18 @@ use tokio::time::Instant;
 /// The header that names the OData version (DSP0266 §Request headers).
 const ODATA_VERSION: HeaderName = HeaderName::from_static("odata-version");
 
-/// A connection that brought an answer so lately is still open: HTTP servers wait five seconds and more for the next request
-/// (Apache httpd, `KeepAliveTimeout`).
+/// A connection that delivered a response this recently is still open: HTTP servers wait five
+/// seconds or more for the next request (Apache httpd, `KeepAliveTimeout`).
 const WARM: Duration = Duration::from_secs(2);
 
-/// So many warm connections in a row that broke mean that the BMC does not serve a second request on any (NVIDIA/libredfish
-/// `network.rs` of HPE; sushy release note disable-conn-pooling).
+/// If this many recently used connections break in a row, the BMC is assumed to serve only one
+/// request per connection (NVIDIA/libredfish `network.rs` of HPE; sushy release note
+/// disable-conn-pooling).
 const BREAKS_MAX: u8 = 2;
 
 impl Conversation<'_> {
-    /// One request with these credentials, whatever the status. It follows one redirect that stays on this BMC.
+    /// Sends one request with these credentials, and returns the response whatever its status.
+    /// Follows one redirect that stays on this BMC.
     pub(super) async fn fetch(
         &mut self,
         method: &Method,
@@ -74,7 +76,7 @@ impl Conversation<'_> {
         Ok(answer)
     }
 
-    /// One request, on the kept connection or on a new one.
+    /// Sends one request, on the kept connection or on a new one.
     async fn send(
         &mut self,
         method: &Method,
@@ -100,7 +102,8 @@ impl Conversation<'_> {
             }
         }
         drop(kept);
-        // Boxed, both: a handshake is rare, and every read would carry its size.
+        // Both futures are boxed: a new connection is rare, and they would enlarge the future of
+        // every read.
         let stream = Box::pin(self.connect()).await?;
         let request = self.build(method, path, credentials, body);
         match Box::pin(exchange(stream, request, self.body_max)).await {
@@ -112,7 +115,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// Whether this turn's connection brought an answer a moment ago.
+    /// Whether the connection delivered a response within `WARM` during this call.
     fn is_warm(&self) -> bool {
         self.answered_at.is_some_and(|at| at.elapsed() < WARM)
     }
@@ -127,7 +130,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// A connection ended at its second request. One that had rested may do so.
+    /// Counts a connection that was closed when it was reused. It does not count if it had been
+    /// idle, because a BMC may close idle connections.
     fn note_break(&mut self) {
         if self.is_warm() {
             let before = match self.link.reuse {
@@ -189,7 +193,7 @@ impl Conversation<'_> {
         request
     }
 
-    /// A new connection, with room made for it.
+    /// Opens a new connection. If the pool is full, closes another one first.
     pub(super) async fn connect(&mut self) -> Result<Stream, BmcError> {
         let shared = self.shared;
         self.turn.attempts.fetch_add(1, Ordering::Relaxed);
@@ -220,14 +224,14 @@ impl Conversation<'_> {
         Ok(stream)
     }
 
-    /// Where a redirect leads, if it stays on this BMC.
+    /// Returns the target of a redirect, if it is on this BMC.
     pub(super) fn redirect_on_this_bmc(&self, answer: &HttpAnswer) -> Option<Uri> {
         let location = answer.headers.get(header::LOCATION)?.to_str().ok()?;
         path_at(&self.target.origin, location)
     }
 }
 
-/// An origin without the port that its scheme means anyway (RFC 9110 §4.2.3).
+/// Returns an origin in lower case and without the default port of its scheme (RFC 9110 §4.2.3).
 fn bare(origin: &str) -> String {
     let origin = origin.to_ascii_lowercase();
     let usual = if origin.starts_with("http://") {

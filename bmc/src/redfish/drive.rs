@@ -1,5 +1,5 @@
-//! What a virtual drive says of itself. Sources: DSP2046 VirtualMedia; sushy `resources/manager/virtual_media.py` for what BMCs
-//! want to be told besides the address of an image.
+//! Parses the resource of a virtual drive. Sources: DSP2046 VirtualMedia; sushy
+//! `resources/manager/virtual_media.py` for the parameters that BMCs require besides the image URL.
 
 use super::answer;
 use hyper::Uri;
@@ -21,18 +21,20 @@ impl Action {
     }
 }
 
-/// Where an action is invoked; `None` for a drive that is changed like any other resource, or not at all.
+/// Returns the target of an action; `None` for a drive that is changed with PATCH, or cannot be
+/// changed.
 pub(super) fn target(drive: &Value, action: Action) -> Option<Uri> {
     let target = drive.pointer(action.pointer())?;
     target.as_str().and_then(answer::link)
 }
 
-/// Where the drive is.
+/// Returns the path of the drive.
 pub(super) fn path(drive: &Value) -> Option<Uri> {
     answer::link_at(drive, "")
 }
 
-/// How well a drive takes media of one kind, the best first; `None` if it does not.
+/// Returns how well a drive suits media of this kind, where lower is better; `None` if it does not
+/// accept them.
 pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
     let types: Vec<&str> = drive
         .get("MediaTypes")
@@ -43,7 +45,8 @@ pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
         .collect();
     match kind {
         _ if types.contains(&kind) => Some(0),
-        // Cisco's UCS has drives for DVDs only, and they take CDs (Ironic release note handle-dvd-only-vmedia).
+        // Cisco's UCS has drives for DVDs only, and they take CDs (Ironic release note
+        // handle-dvd-only-vmedia).
         "CD" if types.contains(&"DVD") => Some(1),
         // Older MegaRACs of AMI name no types; the drive is called CD1.
         "CD" if types.is_empty() => {
@@ -54,7 +57,8 @@ pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
     }
 }
 
-/// Whether something is in the drive. Some BMCs say so with null, and some only by the image (sushy release note bug-2114737).
+/// Whether media is inserted. Some BMCs report `Inserted` as null, and then only `Image` shows it
+/// (sushy release note bug-2114737).
 pub(super) fn is_full(drive: &Value) -> bool {
     match drive.get("Inserted") {
         Some(Value::Bool(is_inserted)) => *is_inserted,
@@ -62,12 +66,12 @@ pub(super) fn is_full(drive: &Value) -> bool {
     }
 }
 
-/// What an insertion carries.
+/// Returns the minimal body of an `InsertMedia` request.
 pub(super) fn insertion(image: &str) -> Map<String, Value> {
     Map::from_iter([("Image".to_owned(), image.into())])
 }
 
-/// Adds what the BMC's words say is missing; whether there was anything.
+/// Adds a parameter that the BMC's error `message` names as missing. Returns whether one was added.
 pub(super) fn complete(insertion: &mut Map<String, Value>, words: &str) -> bool {
     let image = insertion.get("Image").and_then(Value::as_str);
     let protocol = match image.and_then(|image| image.split_once("://")) {
@@ -82,7 +86,7 @@ pub(super) fn complete(insertion: &mut Map<String, Value>, words: &str) -> bool 
             json!({"TransferProtocolType": protocol}),
         ),
         ("TransferMethod", json!({"TransferMethod": "Stream"})),
-        // There is no user: the DGX wants to be told of one all the same.
+        // The image needs no login, but the DGX requires a user name anyway.
         ("UserName", json!({"UserName": "none", "Password": "none"})),
         ("Password", json!({"UserName": "none", "Password": "none"})),
     ] {

@@ -1,7 +1,10 @@
-//! The log of hardware events among the `LogServices` of a BMC. Sources: DSP2046; DSP0266 for `$top` and `$skip`.
+//! Reads the hardware event log among the `LogServices` of a BMC. Sources: DSP2046; DSP0266 for
+//! `$top` and `$skip`.
 //!
-//! The number of entries and the first two of them show any addition: a log has its newest entry first, or it grows, or it is full
-//! and drops its first one. The two also show at which end the newest entries are.
+//! To detect new entries, it is enough to read the entry count and the first two entries. An
+//! addition changes one of them, because a log either has its newest entry first, or grows, or is
+//! full and drops its first entry. The order of the two entries also shows at which end the newest
+//! entries are.
 
 use super::answer::{self, link_at};
 use super::conversation::Conversation;
@@ -11,17 +14,19 @@ use baton_model::machine::{BmcError, Health, LOG_ENTRIES_MAX, LogEntry, LogPart,
 use hyper::Uri;
 use serde_json::{Value, json};
 
-/// The ids of that log under a system, the best first: HPE, Lenovo twice, Supermicro, OpenBMC, others.
+/// The ids of the hardware event log under a system, in order of preference: HPE, Lenovo twice,
+/// Supermicro, OpenBMC, others.
 const OF_SYSTEM: &[&str] = &["IML", "PlatformLog", WITH_AUDIT, "Log1", "EventLog", "SEL"];
 /// Lenovo records logins in this log too.
 const WITH_AUDIT: &str = "StandardLog";
-/// The same under a manager: Dell and AMI. There, `Log1` and `EventLog` record logins, and must not be cleared.
+/// The ids of the hardware event log under a manager: Dell and AMI. Under a manager, `Log1` and
+/// `EventLog` record logins, and must not be cleared.
 const OF_MANAGER: &[&str] = &["SEL"];
-/// Resources that may lead to the log: those of a system and of three managers.
+/// Maximum resources searched for the log: enough for a system and three managers.
 const SEARCH_MAX: usize = 16;
 
 impl Conversation<'_> {
-    /// What one source tells.
+    /// Reads one part of the log, and returns the source to read next.
     pub(super) async fn read_log(&mut self, source: &LogSource) -> Result<LogPart, BmcError> {
         let mut part = LogPart::default();
         match source {
@@ -92,7 +97,8 @@ impl Conversation<'_> {
             .collect())
     }
 
-    /// Returns the first place, if it can be read, and replaces it by those that it names.
+    /// Reads the first path in `places`, and replaces it with the candidate paths that its resource
+    /// links to. Returns the resource, if it can be read.
     async fn search_log(&mut self, places: &mut Vec<Box<str>>) -> Result<Option<Value>, BmcError> {
         if places.is_empty() {
             return Ok(None);
@@ -128,7 +134,8 @@ impl Conversation<'_> {
             let page = self
                 .resource(&self.named(&format!("{path}?$top=2"))?)
                 .await?;
-            // The BMC refuses the query, or may count only what it has sent.
+            // The BMC has refused `$top`, or its count may cover only the two entries that it sent.
+            // Read without `$top` instead.
             match page.filter(|page| total(page) != 2) {
                 Some(page) => page,
                 None => return Ok(head(path, false, known).into()),
@@ -157,7 +164,7 @@ impl Conversation<'_> {
         Ok(part)
     }
 
-    /// The newest of these members, which are entries or links to them.
+    /// Returns the newest of these members, which are entries or links to entries.
     fn newest(&self, members: &[Value]) -> LogPart {
         let mut all = Vec::from_iter(members);
         all.sort_by_cached_key(|entry| place(entry));
@@ -210,7 +217,8 @@ fn last_word(path: &str) -> &str {
         .unwrap_or(path)
 }
 
-/// Greater for a later entry. Ids come first, because clocks jump. Those of OpenBMC can be `1700000000_2`.
+/// Returns a key that is greater for a later entry. Ids take precedence over times, because clocks
+/// jump. An id of OpenBMC can look like `1700000000_2`.
 fn place(entry: &Value) -> (Option<Vec<u64>>, Option<WallMs>) {
     let id = entry["Id"].as_str().or(entry["@odata.id"].as_str());
     let numbers = last_word(id.unwrap_or_default()).split('_');
@@ -234,7 +242,7 @@ fn message(entry: &Value) -> &str {
         .unwrap_or("(no text)")
 }
 
-/// It does not change with the time zone of the BMC.
+/// Returns the hash that identifies an entry. It does not depend on the time zone of the BMC.
 fn entry_mark(entry: &Value) -> u64 {
     let at = created(entry).map_or_else(|| entry["Created"].to_string(), |at| at.0.to_string());
     mark_of(format!("{at} {}", message(entry)))

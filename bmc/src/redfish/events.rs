@@ -1,5 +1,5 @@
-//! Whom a BMC sends its events to. Sources: DSP2046 EventService and EventDestination; Ironic `redfish/vendor.py` for the
-//! fields that clients see.
+//! Event subscriptions of a BMC. Sources: DSP2046 EventService and EventDestination; Ironic
+//! `redfish/vendor.py` for the fields that clients see.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -12,7 +12,8 @@ use serde_json::{Map, Value, json};
 /// Most subscriptions that are read. BMCs hold some twenty.
 const SUBSCRIPTIONS_MAX: usize = 32;
 
-/// What a client may see of a subscription: headers may hold its secrets.
+/// The fields of a subscription that clients may see. HTTP headers are omitted because they may
+/// contain secrets.
 const SHOWN: [&str; 5] = ["Id", "Context", "Protocol", "Destination", "EventTypes"];
 
 fn shown(subscription: &Value) -> Value {
@@ -24,7 +25,7 @@ fn shown(subscription: &Value) -> Value {
 }
 
 impl Conversation<'_> {
-    /// Where subscriptions are, and the collection of them.
+    /// Reads the collection of subscriptions, and returns its path and content.
     async fn subscriptions(&mut self) -> Result<(Uri, Value), BmcError> {
         let root = self.root_path()?;
         let root = self.resource(&root).await?;
@@ -75,10 +76,11 @@ impl Conversation<'_> {
         self.judge_change(&answer)
     }
 
-    /// Ends one.
+    /// Deletes a subscription.
     pub(super) async fn unsubscribe(&mut self, id: &str) -> Result<(), BmcError> {
         let (_, collection) = self.subscriptions().await?;
-        // Only what the BMC lists is deleted, so an id cannot be made to lead elsewhere.
+        // Only a path that the BMC lists is deleted, so a crafted id cannot address another
+        // resource.
         let path = answer::members(&collection)
             .into_iter()
             .find(|path| path.path().trim_end_matches('/').rsplit('/').next() == Some(id))

@@ -1,8 +1,9 @@
-//! One HTTP/1.1 request and its answer on one connection.
+//! One HTTP/1.1 request and its response on one connection.
 //!
-//! hyper's connection is driven by the caller's own task and taken apart again after the answer, so an idle connection
-//! is a socket and its TLS state: no task, no buffers. Redirects, authentication and retries are not known here. Every
-//! part of an answer is bounded; nothing is read beyond the bound.
+//! The caller's own task drives hyper's connection, which is taken apart again after the response.
+//! So an idle connection is only a socket and its TLS state, without a task or buffers. Redirects,
+//! authentication and retries are handled elsewhere. Every part of a response has a size limit, and
+//! nothing is read beyond it.
 
 use super::stream::Stream;
 use baton_model::causes::with_causes;
@@ -16,9 +17,10 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
-/// Largest ordinary answer. The largest ComputerSystem we know has 40 KiB; a collection of 1024 members 60 KiB.
+/// Maximum size of an ordinary response body. The largest ComputerSystem we know has 40 KiB; a
+/// collection of 1024 members has 60 KiB.
 pub(super) const BODY_BYTES_MAX: usize = 256 * 1024;
-/// Largest head of an answer; also hyper's read buffer limit. Real heads stay under 2 KiB.
+/// Maximum size of a response head; also hyper's read buffer limit. Real heads stay under 2 KiB.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 
 /// The body of a request.
@@ -26,7 +28,7 @@ pub(super) trait Payload: Body<Data = Bytes, Error: Error + Send + Sync> + 'stat
 
 impl<B: Body<Data = Bytes, Error: Error + Send + Sync> + 'static> Payload for B {}
 
-/// What a BMC answered.
+/// A complete response of a BMC.
 #[derive(Debug)]
 pub(super) struct HttpAnswer {
     pub(super) status: StatusCode,
@@ -34,19 +36,20 @@ pub(super) struct HttpAnswer {
     pub(super) body: Bytes,
 }
 
-/// Why there is no answer.
+/// The reason why no complete response was received.
 #[derive(Debug)]
 pub(super) enum ExchangeError {
-    /// The connection ended before an answer began. On a kept-alive connection this is how its end shows.
+    /// The connection ended before a response began. This is also the error if the BMC has closed a
+    /// kept-alive connection.
     Closed(String),
-    /// The answer began and broke off.
+    /// The response was truncated.
     Cut(String),
-    /// What came is not HTTP, or larger than any answer may be.
+    /// The response is not HTTP, or exceeds a size limit.
     Malformed(String),
 }
 
-/// Sends the request and reads the whole answer. Gives the connection back if it can carry another request. Dropping the
-/// future closes the connection.
+/// Sends the request and reads the whole response. Also returns the connection if it can be reused.
+/// Dropping the future closes the connection.
 pub(super) async fn exchange(
     stream: Stream,
     request: Request<impl Payload>,
@@ -62,7 +65,8 @@ pub(super) async fn exchange(
     };
     let mut pending = pin!(sender.send_request(request));
     let response = poll_fn(|cx| {
-        // Twice: the first turn may be what makes the other side ready, and saves a trip through the scheduler.
+        // Poll twice: the first round may make the other future ready, which saves a trip through
+        // the scheduler.
         for _ in 0..2 {
             driver.turn(cx);
             if let Poll::Ready(response) = pending.as_mut().poll(cx) {
@@ -117,7 +121,7 @@ async fn read_body(
     Ok(whole.freeze())
 }
 
-/// The next piece of the body; `None` at its end. Trailers carry nothing we ask for and are skipped.
+/// Returns the next chunk of the body; `None` at its end. Trailers are skipped.
 async fn next_data(
     driver: &mut Driver<impl Payload>,
     incoming: &mut Incoming,
@@ -145,13 +149,14 @@ async fn next_data(
     }
 }
 
-/// The connection half that moves bytes, polled beside whatever waits for them.
+/// The half of hyper's connection that does the I/O. It is polled together with the future of the
+/// response or body.
 struct Driver<B: Payload> {
     connection: Option<http1::Connection<TokioIo<Stream>, B>>,
 }
 
 impl<B: Payload> Driver<B> {
-    /// Moves what can be moved. The end of the connection shows in the response or body that waits for it.
+    /// Polls the connection. If it ends, the pending response or body reports that.
     fn turn(&mut self, cx: &mut Context<'_>) {
         if let Some(connection) = &mut self.connection
             && connection.poll_without_shutdown(cx).is_ready()
@@ -160,14 +165,15 @@ impl<B: Payload> Driver<B> {
         }
     }
 
-    /// The bare connection, if it is still open and nothing unasked-for has arrived.
+    /// Returns the underlying stream, if it is still open and no unsolicited data has arrived.
     fn finish(mut self) -> Option<Stream> {
         let parts = self.connection.take()?.into_parts();
         parts.read_buf.is_empty().then(|| parts.io.into_inner())
     }
 }
 
-/// Whether the BMC said that it closes the connection after this answer (RFC 9110 §7.6.1).
+/// Whether the headers announce that the BMC closes the connection after this response (RFC 9110
+/// §7.6.1).
 fn closes(headers: &HeaderMap) -> bool {
     headers.get_all(header::CONNECTION).iter().any(|value| {
         value
@@ -176,7 +182,7 @@ fn closes(headers: &HeaderMap) -> bool {
     })
 }
 
-/// hyper's error in our terms.
+/// Converts an error of hyper.
 fn classify(error: &hyper::Error) -> ExchangeError {
     if error.is_parse() {
         ExchangeError::Malformed(with_causes(error))

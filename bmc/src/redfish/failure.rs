@@ -1,5 +1,5 @@
-//! What went wrong, in words an operator can act on. Everything a BMC said is cut, put on one line, and cleaned of our
-//! own secrets before it gets into an error.
+//! Builds errors with messages that an operator can act on. Text from a BMC is truncated, put on
+//! one line, and stripped of our own secrets before it goes into an error.
 
 use super::ConnectError;
 use super::answer;
@@ -12,20 +12,22 @@ use hyper::header::{self, HeaderMap};
 use hyper::{Method, Uri};
 use std::time::Duration;
 
-/// Shortest `Retry-After` that is believed: with 0, a busy BMC would be asked without a pause.
+/// Lower bound for `Retry-After`: with 0, a busy BMC would be retried without a delay.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
-/// Longest `Retry-After` that is believed; a BMC reboots within ten minutes.
+/// Upper bound for `Retry-After`; a BMC reboots within ten minutes.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
-/// Shortest secret that is cut out of a BMC's words. Shorter ones would hit ordinary text and hide nothing.
+/// Shortest secret that is masked in text from a BMC. Masking shorter ones would damage ordinary
+/// text and hide nothing.
 const SECRET_BYTES_MIN: usize = 3;
 
 impl Conversation<'_> {
-    /// The BMC in messages.
+    /// Returns the name of the BMC for messages.
     pub(super) fn name(&self) -> Box<str> {
         Endpoint::of(self.target).authority.into()
     }
 
-    /// A BMC's words, fit for a message: on one line, cut, and without our own secrets in them.
+    /// Sanitises text from a BMC for a message: on one line, truncated, and with our own secrets
+    /// masked.
     pub(super) fn clean(&self, text: &str) -> Box<str> {
         let mut text = text.to_owned();
         let mut hide = |secret: &str| {
@@ -44,7 +46,7 @@ impl Conversation<'_> {
                 hide(value.strip_prefix("Basic ").unwrap_or(value));
             }
         }
-        // Whoever knows the path of a ramdisk can fetch it.
+        // The path of a ramdisk is a secret: it is all that is needed to download the ramdisk.
         let path = self.image.as_deref().and_then(answer::link);
         if let Some(path) = path.as_ref().and_then(Uri::path_and_query) {
             hide(path.as_str());
@@ -52,7 +54,8 @@ impl Conversation<'_> {
         answer::printable(&text).into()
     }
 
-    /// Status and words of an answer, and what they mean where the BMC does not say it.
+    /// Returns the status and error message of a response, with a hint from the vendor data if one
+    /// matches.
     pub(super) fn words(&self, answer: &HttpAnswer) -> Box<str> {
         let words = answer::error_words(&answer.body);
         let status = answer.status.as_u16();
@@ -120,12 +123,12 @@ impl Conversation<'_> {
         }
     }
 
-    /// An answer that fits nothing the caller expects.
+    /// Returns the error for a response with a status that the caller did not expect.
     pub(super) fn unexpected(&self, answer: &HttpAnswer) -> BmcError {
         if Vendor::means_busy(&answer::error_words(&answer.body)) {
             self.busy(answer)
         } else if answer.status.is_server_error() {
-            // It broke on the BMC's side and may work next time.
+            // The failure is on the BMC's side, and a retry may succeed.
             self.garbled(&self.words(answer))
         } else {
             self.declined(answer)
@@ -171,7 +174,7 @@ impl Conversation<'_> {
                 )),
             },
             ExchangeError::Cut(reason) => {
-                // rustls ends its sentence with the address of a page for programmers.
+                // rustls appends a link to its documentation, which does not help operators.
                 let reason = reason.split(": https://docs.rs").next().unwrap_or_default();
                 self.garbled(&format!("the response was incomplete ({reason}){unsure}"))
             }
@@ -201,7 +204,8 @@ impl Conversation<'_> {
     }
 }
 
-/// `Retry-After` in seconds (RFC 9110 §10.2.3). A date is not read: BMC clocks are often wrong by years.
+/// `Retry-After` in seconds (RFC 9110 §10.2.3). A date is not read: BMC clocks are often wrong by
+/// years.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let seconds: u64 = headers
         .get(header::RETRY_AFTER)?

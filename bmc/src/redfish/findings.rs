@@ -1,7 +1,8 @@
-//! What the BMC shows of the machine's firmware: BIOS settings, and the versions of BIOS and BMC. Sources: DSP2046 Bios and
-//! Manager; Ironic `redfish/bios.py` and `redfish/firmware.py` for the fields and the names of the components.
+//! Reads the machine's firmware information: BIOS settings, and the versions of BIOS and BMC.
+//! Sources: DSP2046 Bios and Manager; Ironic `redfish/bios.py` and `redfish/firmware.py` for the
+//! fields and the names of the components.
 //!
-//! What each setting may be is read in `bios_registry`.
+//! `bios_registry` reads the types and limits of the settings.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -13,11 +14,11 @@ use serde_json::{Map, Value, json};
 /// Most settings that are kept. The largest BIOS we know of shows some 1200.
 const SETTINGS_MAX: usize = 2000;
 
-/// Longest name or value of a setting that is kept; what is longer is left out. A Gigabyte H262 has one of 6 KiB, which names all
-/// memory modules.
+/// Maximum length of a setting's name and value together; longer settings are skipped. A Gigabyte
+/// H262 has one of 6 KiB, which lists all memory modules.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// How much all settings may take together; half of what an object may hold.
+/// Maximum total size of all settings: half of the limit of a stored object.
 const ALL_BYTES_MAX: usize = 128 << 10;
 
 /// The settings in a Bios resource, each as `{"value": text}`: Ironic keeps every value as text.
@@ -31,7 +32,7 @@ fn settings(bios: &Value) -> Option<Json> {
             continue;
         };
         let bytes = name.len() + text.as_str().map_or(0, str::len);
-        // Quotes, braces and the word around them.
+        // 32 bytes allow for the JSON overhead: quotes, braces and the `value` key.
         let taken = bytes + 32;
         if bytes > TEXT_BYTES_MAX || taken > room {
             continue;

@@ -1,6 +1,7 @@
-//! Reading what a machine is made of: which resources, and how many. What they say is in `parts`.
+//! Reads the resources that make up the hardware inventory. `parts` parses them.
 //!
-//! Every collection is read up to a bound, and what is not there is left out: only the system itself has to be.
+//! Every collection is read up to a limit, and missing resources are skipped. Only the system
+//! itself is required.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -9,11 +10,14 @@ use super::resource::links;
 use baton_model::machine::{BmcError, Inventory};
 use serde_json::Value;
 
-/// Most processors that are read. Machines have up to eight, and some list as many GPUs before them.
+/// Most processors that are read. Machines have up to eight, and some list as many GPUs before
+/// them.
 const PROCESSORS_MAX: usize = 32;
-/// Most network interfaces that are read, which is as many ports as one inspection makes.
+/// Most network interfaces that are read, which is the number of ports that one inspection can
+/// create.
 const INTERFACES_MAX: usize = 48;
-/// Most storage subsystems that are read. At HPE each NVMe drive is one of its own, and machines have up to 36 of them.
+/// Most storage subsystems that are read. At HPE each NVMe drive is one of its own, and machines
+/// have up to 36 of them.
 const STORAGES_MAX: usize = 64;
 /// Most drives that are read, of all subsystems: a server with two full shelves.
 const DRIVES_MAX: usize = 128;
@@ -21,11 +25,12 @@ const DRIVES_MAX: usize = 128;
 const VOLUMES_MAX: usize = 64;
 /// Most PCI devices that are read. A server with eight GPUs and their switches lists about fifty.
 const PCI_DEVICES_MAX: usize = 64;
-/// Most functions of one PCI device that are read: more are virtual ones, and all alike.
+/// Most functions of one PCI device that are read. Further ones are virtual functions, which are
+/// all alike.
 const PCI_FUNCTIONS_MAX: usize = 8;
 
 impl Conversation<'_> {
-    /// What the machine is made of.
+    /// Reads the hardware inventory of the machine.
     pub(super) async fn read_inventory(&mut self) -> Result<Inventory, BmcError> {
         let system = self.read_system().await?;
         let mut parts = Parts {
@@ -45,7 +50,7 @@ impl Conversation<'_> {
             .await?;
         let mut room = DRIVES_MAX;
         let storages = match self.linked(&system, "/Storage").await {
-            // OpenStack's emulator sushy-tools says 500 for ever where a machine has none.
+            // OpenStack's emulator sushy-tools always returns 500 for a machine without storage.
             Err(BmcError::Garbled { .. }) => None,
             told => told?,
         };
@@ -86,7 +91,8 @@ impl Conversation<'_> {
         Ok(parts.inventory())
     }
 
-    /// What is in the slots. Nothing else depends on it, so a device that the BMC fails to serve is left out.
+    /// Reads the functions of the PCI devices. Nothing else depends on them, so a device that the
+    /// BMC fails to serve is skipped.
     async fn read_pci_functions(&mut self, system: &Value) -> Result<Vec<Value>, BmcError> {
         let mut found = Vec::new();
         for path in links(system, "/PCIeDevices").iter().take(PCI_DEVICES_MAX) {

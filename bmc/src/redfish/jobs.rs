@@ -1,5 +1,6 @@
-//! Sending jobs, and reading their tasks. Sources: DSP0266 §Asynchronous operations; DSP2046 UpdateService, Task, Manager and
-//! SecureBoot; Ironic `drac/management.py` for Dell's job queue; sushy `oem/dell` for its RAID service.
+//! Sending jobs, and reading their tasks. Sources: DSP0266 §Asynchronous operations; DSP2046
+//! UpdateService, Task, Manager and SecureBoot; Ironic `drac/management.py` for Dell's job queue;
+//! sushy `oem/dell` for its RAID service.
 
 use super::answer;
 use super::change::Order;
@@ -12,7 +13,8 @@ use bytes::Bytes;
 use hyper::{Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 
-/// Messages of a task that waits for the machine to restart: those of DMTF's registries Base and Update, and Dell's "scheduled".
+/// Messages of a task that waits for the machine to restart: those of DMTF's registries Base and
+/// Update, and Dell's "scheduled".
 const WANTS_RESTART: [&str; 4] = [
     "ResetRequired",
     "AwaitToActivate",
@@ -31,8 +33,9 @@ fn message_id(message: &Value) -> Option<&str> {
     message["MessageId"].as_str()?.rsplit('.').next()
 }
 
-/// Whether a message says that the file was not fetched. DMTF's is used for any address, so it has to name that of the file. `RED006`
-/// is Dell's. `TransferFailed` does not count: it is about the way from the BMC to the component.
+/// Whether a message reports that the BMC could not download the firmware file. DMTF's message is
+/// used for any URL, so it must mention that of the file. `RED006` is Dell's. `TransferFailed` does
+/// not count, because it is about the transfer from the BMC to the component.
 fn is_not_fetched(message: &Value) -> bool {
     match message_id(message) {
         Some("CouldNotEstablishConnection") => message.to_string().contains("/firmware/"),
@@ -40,7 +43,8 @@ fn is_not_fetched(message: &Value) -> bool {
     }
 }
 
-/// Where the BMC tells how an accepted job goes. The task is better than its monitor, which may answer only once at the end.
+/// Returns the path at which an accepted job can be polled. The task is preferred to its monitor,
+/// which may return the final result only once.
 fn task_of(accepted: &HttpAnswer) -> Option<Uri> {
     let body = answer::resource(&accepted.body).unwrap_or_default();
     let task = answer::link_at(&body, "").filter(|_| body["TaskState"].is_string());
@@ -51,7 +55,7 @@ fn task_of(accepted: &HttpAnswer) -> Option<Uri> {
     })
 }
 
-/// `None` if the resource is no task. A state that is not known counts as running.
+/// Parses a task; `None` if the resource is not a task. An unknown state counts as running.
 fn task(resource: &Value) -> Option<Task> {
     let word = resource["TaskState"]
         .as_str()
@@ -89,7 +93,8 @@ fn task(resource: &Value) -> Option<Task> {
     })
 }
 
-/// BMCs quote the address of the firmware, and whoever knows it can fetch the file.
+/// Masks firmware URLs in a text. BMCs quote them, and the URL is all that is needed to download
+/// the file.
 fn without_addresses(words: &str) -> String {
     let words = words.split(' ').map(|word| {
         // A text that was shortened may end after the token and before `/firmware/`.
@@ -107,7 +112,7 @@ impl Conversation<'_> {
     /// Starts a job, with one request that changes something.
     pub(super) async fn start_job(&mut self, number: u64, job: &Job) -> Result<Receipt, BmcError> {
         let start = self.prepare(job).await.map_err(|error| match error {
-            // Only reads have left, so the job is not in doubt and may be tried again.
+            // Only reads were sent, so the job has certainly not started and may be retried.
             BmcError::Garbled { bmc, reason, .. } | BmcError::Unreachable { bmc, reason } => {
                 BmcError::Busy {
                     bmc,
@@ -129,12 +134,13 @@ impl Conversation<'_> {
         let (told, at_restart) = match start {
             Start::Upload(form) => return Ok(uploads(self.plan_upload(number, form))),
             Start::FinishUpload(task) => match self.finish_upload(task).await? {
-                // OpenBMC may install a file that it has answered like this, so it is not sent again.
+                // OpenBMC may install a file even after a "busy" response, so return an error that
+                // is not retried.
                 Some(told) if matches!(self.judge_change(&told), Err(BmcError::Busy { .. })) => {
                     return Err(self.garbled(&self.words(&told)));
                 }
                 Some(told) => (told, false),
-                // The next poll says that it was interrupted.
+                // The next poll reports that the upload was interrupted.
                 None => return Ok(uploads(task.into())),
             },
             Start::Request(order) => {
@@ -199,7 +205,8 @@ impl Conversation<'_> {
         self.by_action(&service, "#UpdateService.SimpleUpdate", body)
     }
 
-    /// Reads what the job needs. The first read also shows whether the BMC session of the job was ended.
+    /// Reads what the job needs. The first read also shows whether the BMC session of the job was
+    /// ended.
     async fn prepare<'j>(&mut self, job: &'j Job) -> Result<Start<'j>, BmcError> {
         let system = self.read_system().await?;
         let (resource, action, body) = match job {
@@ -297,7 +304,8 @@ impl Conversation<'_> {
                 state: match told.status.as_u16() {
                     202 => TaskState::Running,
                     404 | 410 => TaskState::Gone,
-                    // At the end a monitor answers what the operation would have answered. A task always says its state.
+                    // When the operation has ended, a monitor returns the response of the operation
+                    // itself. A task, in contrast, must always have a state.
                     _ if !path.to_ascii_lowercase().contains("mon") => {
                         return Err(self.garbled("the task has no TaskState"));
                     }

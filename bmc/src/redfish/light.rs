@@ -1,5 +1,6 @@
-//! The lights that help to find a machine. Sources: DSP2046 ComputerSystem and Chassis, `IndicatorLED` and its successor
-//! `LocationIndicatorActive`; Ironic `redfish/management.py` for the names.
+//! The indicator LEDs that help to locate a machine. Sources: DSP2046 ComputerSystem and Chassis,
+//! `IndicatorLED` and its successor `LocationIndicatorActive`; Ironic `redfish/management.py` for
+//! the names.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -8,7 +9,7 @@ use baton_model::machine::{BmcError, Component, Indicator, IndicatorState};
 use hyper::Uri;
 use serde_json::{Value, json};
 
-/// Most boxes that are looked at; a blade stands in its own and in an enclosure.
+/// Most chassis that are read. A blade has its own chassis and that of the enclosure.
 const CHASSIS_MAX: usize = 4;
 
 const LED: &str = "IndicatorLED";
@@ -23,7 +24,7 @@ fn light(component: Component, resource: &Value) -> Option<Indicator> {
             "Off" => IndicatorState::Off,
             _ => IndicatorState::Unknown,
         },
-        // It says that the light is there to be found, whatever it does for that.
+        // `LocationIndicatorActive` does not distinguish between lit and blinking.
         (_, Some(Value::Bool(true))) => IndicatorState::On,
         (_, Some(Value::Bool(false))) => IndicatorState::Off,
         (_, _) => return None,
@@ -36,7 +37,7 @@ fn light(component: Component, resource: &Value) -> Option<Indicator> {
     })
 }
 
-/// The change that brings a light into this state.
+/// Returns the PATCH body that sets a light to `state`.
 fn wish(resource: &Value, state: IndicatorState) -> Value {
     if resource.get(LED).is_some_and(Value::is_string) {
         let word = match state {
@@ -51,7 +52,7 @@ fn wish(resource: &Value, state: IndicatorState) -> Value {
 }
 
 impl Conversation<'_> {
-    /// The parts that may have a light, with where they are.
+    /// Reads the system and its chassis, which may have lights, and returns them with their paths.
     async fn parts(&mut self) -> Result<Vec<(Component, Uri, Value)>, BmcError> {
         let system = self.read_system().await?;
         let boxes = links(&system, "/Links/Chassis");
@@ -64,7 +65,7 @@ impl Conversation<'_> {
         Ok(parts)
     }
 
-    /// All lights and what they do.
+    /// Reads all lights and their states.
     pub(super) async fn read_indicators(&mut self) -> Result<Vec<Indicator>, BmcError> {
         let parts = self.parts().await?;
         let lights = parts

@@ -1,8 +1,9 @@
-//! Virtual media: putting it in and taking it out. Sources: DSP2046 VirtualMedia; Ironic `redfish/boot.py` for the words, and for
-//! the BMCs whose first drive takes no image, or which still eject when they are to insert.
+//! Inserts and ejects virtual media. Sources: DSP2046 VirtualMedia; Ironic `redfish/boot.py` for
+//! the device names, and for the BMCs whose first drive accepts no image, or which are still
+//! ejecting when the insert arrives.
 //!
-//! A BMC may take longer to insert an image than one call lasts. Then the call ends with "busy", and the same command goes on from
-//! there: what has begun is kept with the link.
+//! A BMC may need longer than one call to insert an image. The call then fails with "busy", and a
+//! retry of the same command resumes, because the pending insertion is stored in the `Link`.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -17,24 +18,24 @@ use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Most drives that are looked at. Lenovo's XCC has ten.
+/// Most drives that are read. Lenovo's XCC has ten.
 const MEDIA_MAX: usize = 16;
 
-/// Most managers that are asked for drives; machines have one, or two that are the same.
+/// Most managers that are searched for drives; machines have one, or two identical ones.
 const MANAGERS_MAX: usize = 2;
 
-/// How long a BMC may take to insert an image that it has accepted: it reads the beginning of it first, and may check a
-/// certificate.
+/// How long a BMC may take to insert an image that it has accepted: it reads the beginning of it
+/// first, and may check a certificate.
 const INSERTION_MAX: Duration = Duration::from_secs(60);
 
-/// How often it is asked whether the image is there.
+/// Interval for polling whether the image is inserted.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Pauses before a drive that stumbled is told the same again: Dell's says 500 while it ejects (Ironic, story 2008504: three
-/// tries, three seconds apart).
+/// Delays before the retries of a drive action after a server error: Dell returns 500 while it
+/// ejects (Ironic, story 2008504: three tries, three seconds apart).
 const PAUSES: [Duration; 2] = [Duration::from_secs(3); 2];
 
-/// `MediaTypes` of each word that a user knows.
+/// The `MediaTypes` value for each device name in the API.
 const TYPES: [(&str, &str); 4] = [
     ("cd", "CD"),
     ("dvd", "DVD"),
@@ -42,7 +43,7 @@ const TYPES: [(&str, &str); 4] = [
     ("floppy", "Floppy"),
 ];
 
-/// Whether another drive, or another look, may do better.
+/// Whether the error is specific to this drive, so that another drive or a later check may succeed.
 const fn is_about_the_drive(error: &BmcError) -> bool {
     matches!(
         error,
@@ -77,7 +78,8 @@ impl Conversation<'_> {
         Ok(self.media().await?.iter().filter_map(show).collect())
     }
 
-    // --- Out -----------------------------------------------------------------------------------------------------------
+    // ---
+    // Out -----------------------------------------------------------------------------------------------------------
 
     /// Takes media out: of the drives of one kind, or of all. An empty drive is left alone.
     pub(super) async fn eject_media(&mut self, kind: Option<&str>) -> Result<(), BmcError> {
@@ -99,7 +101,7 @@ impl Conversation<'_> {
             let Err(error) = self.eject(media).await else {
                 continue;
             };
-            // Some refuse to eject what has gone meanwhile.
+            // Some BMCs refuse to eject a drive that has become empty in the meantime.
             let path = self.path_of(media)?;
             let now = self.resource(&path).await?;
             if !is_about_the_drive(&error) || now.as_ref().is_some_and(drive::is_full) {
@@ -112,7 +114,8 @@ impl Conversation<'_> {
     async fn eject(&mut self, media: &Value) -> Result<(), BmcError> {
         let answer = match drive::target(media, Action::Eject) {
             Some(target) => self.tell_drive(&target, &Map::new()).await?,
-            // Older services have no action; an image that is taken away is ejected (DSP2046 VirtualMedia `Image`).
+            // Older services have no action; clearing `Image` ejects it (DSP2046 VirtualMedia
+            // `Image`).
             None => {
                 let path = self.path_of(media)?;
                 let body = json!({"Image": null, "Inserted": false});
@@ -122,9 +125,10 @@ impl Conversation<'_> {
         self.judge_change(&answer)
     }
 
-    // --- In ------------------------------------------------------------------------------------------------------------
+    // ---
+    // In ------------------------------------------------------------------------------------------------------------
 
-    /// Puts an image into a drive for CDs, and waits until it is there.
+    /// Inserts an image into a virtual CD drive, and waits until the drive reports it.
     pub(super) async fn insert_media(&mut self, image: &str) -> Result<(), BmcError> {
         self.image = Some(image.into());
         let begun = match self.link.insertion.take() {
@@ -132,7 +136,7 @@ impl Conversation<'_> {
                 None
             }
             Some(begun) if begun.is_accepted => Some(begun),
-            // The BMC may have carried out what it did not answer in time.
+            // The request timed out, but the BMC may have carried it out.
             Some(begun) => self.has_image(&begun.drive).await?.then_some(begun),
             None => None,
         };
@@ -144,7 +148,7 @@ impl Conversation<'_> {
                 begun?
             }
         };
-        // Kept until it is over, since the call may be cut off.
+        // Stored until the insertion has finished, because the call may be cancelled.
         self.link.insertion = Some(begun.clone());
         let told = self.finish_insertion(&begun).await;
         if matches!(told, Ok(()) | Err(BmcError::Misconfigured { .. })) {
@@ -173,7 +177,7 @@ impl Conversation<'_> {
         Ok(())
     }
 
-    /// Whether something is in a drive. A BMC that cannot tell is still at it.
+    /// Whether a drive has media. A busy or failing BMC is assumed to be still inserting.
     async fn has_image(&mut self, path: &Uri) -> Result<bool, BmcError> {
         match self.resource(path).await {
             Ok(drive) => Ok(drive.as_ref().is_none_or(drive::is_full)),
@@ -182,7 +186,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Finds a drive that accepts the image: some are for the console only, and say so when they are told.
+    /// Tries the drives until one accepts the image. Some are reserved for the console, which only
+    /// their error response reveals.
     async fn begin_insertion(&mut self, image: &str) -> Result<Box<Insertion>, BmcError> {
         let media = self.media().await?;
         let fitness = |drive: &Value| drive::fitness(drive, "CD");
@@ -192,7 +197,8 @@ impl Conversation<'_> {
         for drive in drives {
             match self.insert_into(drive, image).await {
                 Ok(begun) => return Ok(begun),
-                // A drive without the action says less than one that refused the image.
+                // Keep the earlier error: a refusal of the image is more informative than a missing
+                // action.
                 Err(BmcError::Unsupported { .. }) if refusal.is_some() => {}
                 Err(error) if is_about_the_drive(&error) => refusal = Some(error),
                 Err(error) => return Err(error),
@@ -209,7 +215,8 @@ impl Conversation<'_> {
         let path = self.path_of(media)?;
         if drive::is_full(media) {
             match self.eject(media).await {
-                // If that is what is wrong, the drive will not take the image, and say why.
+                // Ignore a failed eject. If it matters, the insert fails too, and its error gives
+                // the reason.
                 Err(error) if is_about_the_drive(&error) => {}
                 told => told?,
             }
@@ -235,7 +242,7 @@ impl Conversation<'_> {
         }))
     }
 
-    /// Invokes the action that inserts, with what the BMC turns out to want.
+    /// Invokes `InsertMedia`, and retries with the parameters that the BMC reports as missing.
     async fn offer(&mut self, target: &Uri, image: &str) -> Result<(), BmcError> {
         let mut body = drive::insertion(image);
         loop {
@@ -247,7 +254,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Invokes an action of a drive, and once more where the drive is still at the last one.
+    /// Invokes an action of a drive. Retries after a server error, because the drive may still be
+    /// busy with the previous action.
     async fn tell_drive(
         &mut self,
         target: &Uri,

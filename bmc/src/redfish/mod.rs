@@ -1,15 +1,18 @@
 //! The native Redfish client.
 //!
-//! A read in steady state is one GET on a kept-alive connection, driven by the caller's own task. Per BMC there is at
-//! most one connection and one session, and one conversation at a time; all of that is kept in a bounded pool and ended
-//! when idle. Each call ends within its budget, logins, reconnects and handshakes included; a call that is dropped closes
-//! its connection. Only an upload of firmware has a second connection, and outlasts its call.
+//! A read in steady state is one GET on a kept-alive connection, driven by the caller's own task.
+//! Each BMC has at most one connection, one session, and one call at a time. This state is kept in
+//! a bounded pool and closed when idle. Each call ends within its budget, including logins,
+//! reconnects and handshakes; a call that is dropped closes its connection. Only a firmware upload
+//! has a second connection, and outlasts its call.
 //!
-//! Layers, each knowing only the ones before: `answer` (JSON), `tls` and `stream` (a connection), `exchange` (one request),
-//! `pool` (what is kept), `delivery` (which connection), `conversation` and `failure` (statuses, words), `session` (logging
-//! in), `resource` and `change` (walking and changing), `system`, `reset`, `boot` and the rest (Redfish).
+//! The layers, each using only the earlier ones: `decode` (JSON), `tls` and `stream` (a
+//! connection), `exchange` (one request), `pool` (state per BMC), `delivery` (choice of
+//! connection), `conversation` and `failure` (statuses, error messages), `session` (login),
+//! `resource` and `change` (reading and changing resources), `system`, `reset`, `boot` and the rest
+//! (Redfish operations).
 //!
-//! Not here: when to make a call again, and how often. That is the sync pool's business.
+//! The sync pool, not this client, decides when and how often a call is retried.
 
 mod adapters;
 mod answer;
@@ -74,9 +77,11 @@ use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
-/// How long one logout may take. A BMC that needs longer ends the session by itself after some minutes.
+/// How long one logout may take. A BMC that needs longer ends the session by itself after some
+/// minutes.
 const LOGOUT_BUDGET: Duration = Duration::from_secs(5);
-/// Logouts running at once, in the background or at a graceful stop. Enough for a rack change, harmless to a switch.
+/// Maximum concurrent logouts, in the background or at a graceful stop. Enough when a whole rack
+/// changes, and too few to overload a network switch.
 const LOGOUTS_MAX: usize = 256;
 
 /// Why no connection could be made.
@@ -84,11 +89,11 @@ const LOGOUTS_MAX: usize = 256;
 enum ConnectError {
     /// This process has no file descriptor left.
     NoDescriptors,
-    /// No TCP connection, in the system's words.
+    /// No TCP connection; contains the operating system's message.
     Unreachable(String),
     /// The connection broke during the handshake, as it does while a BMC starts.
     Broken(String),
-    /// TLS does not agree or the certificate is not accepted.
+    /// The TLS handshake failed, or the certificate was rejected.
     Tls(String),
     /// The target cannot be used as it is configured.
     Misconfigured(String),
@@ -96,7 +101,7 @@ enum ConnectError {
 
 /// What all conversations share.
 struct Shared {
-    /// How to log in where a node does not say.
+    /// The authentication type for nodes that do not set one.
     auth: RedfishAuth,
     connect_timeout: Period,
     tls: TlsConfigs,
@@ -125,7 +130,7 @@ impl fmt::Debug for RedfishClient {
 }
 
 impl RedfishClient {
-    /// A client that knows no BMC yet.
+    /// Creates a client without connections or sessions.
     #[must_use]
     pub fn new(config: RedfishConfig) -> Self {
         let allowed = connections_allowed();
@@ -157,13 +162,14 @@ impl RedfishClient {
         }
     }
 
-    /// Takes over the periods of a new configuration; the rest is set when the client is made.
+    /// Applies the timeouts of a reloaded configuration. The other settings are fixed when the
+    /// client is created.
     pub fn set_periods(&self, config: &RedfishConfig) {
         self.shared.connect_timeout.set(config.connect_timeout);
         self.shared.pool.connection_idle.set(config.connection_idle);
     }
 
-    /// What has been done so far.
+    /// Returns the counters since the client was created.
     #[must_use]
     pub fn stats(&self) -> RedfishStats {
         let counters = &self.shared.counters;
@@ -180,7 +186,8 @@ impl RedfishClient {
         }
     }
 
-    // --- Calls -------------------------------------------------------------------------------------------------------
+    // ---
+    // Calls -------------------------------------------------------------------------------------------------------
 
     /// Reads the power state.
     ///
@@ -197,7 +204,8 @@ impl RedfishClient {
         }
     }
 
-    /// Logs out of a BMC and forgets it. To be called when a node's `driver_info` changes or its owner does.
+    /// Logs out of a BMC and drops its cached state. Call this when a node's `driver_info` or its
+    /// conductor changes.
     pub async fn forget(&self, target: &RedfishTarget) {
         if let Some(link) = self.shared.pool.remove(target) {
             retire(&self.shared, link).await;
@@ -221,9 +229,10 @@ impl RedfishClient {
         }
     }
 
-    // --- One conversation at a time ----------------------------------------------------------------------------------
+    // --- One conversation at a
+    // time ----------------------------------------------------------------------------------
 
-    /// The link of a target, once nobody else holds it.
+    /// Locks the link of a target, and waits while another call holds it.
     async fn hold(&self, target: &Arc<RedfishTarget>) -> OwnedMutexGuard<Link> {
         loop {
             let (link, retired) = self.shared.pool.link(target);
@@ -237,7 +246,8 @@ impl RedfishClient {
         }
     }
 
-    /// Gives a link back. If it was forgotten meanwhile, nobody else would end its session.
+    /// Unlocks a link. If the link has left the pool meanwhile, also closes its session, which
+    /// would otherwise leak.
     fn release(&self, held: OwnedMutexGuard<Link>) {
         if held.is_retired() && held.session.is_some() {
             let link = Arc::clone(OwnedMutexGuard::mutex(&held));
@@ -246,7 +256,8 @@ impl RedfishClient {
         }
     }
 
-    /// Logs out without keeping anybody waiting. Beyond [`LOGOUTS_MAX`] the BMCs have to end the sessions themselves.
+    /// Logs out in a background task. Beyond [`LOGOUTS_MAX`] such tasks, the session is left to
+    /// expire at the BMC.
     fn retire_in_background(&self, link: Retired) {
         if let Ok(permit) = Arc::clone(&self.shared.logout_permits).try_acquire_owned() {
             let shared = Arc::clone(&self.shared);
@@ -272,7 +283,7 @@ async fn retire(shared: &Shared, link: Retired) {
     }
 }
 
-/// One call: what it is for and when it must end.
+/// The operation, deadline and options of one call.
 struct Turn<'a> {
     target: &'a RedfishTarget,
     operation: &'static str,
@@ -280,9 +291,9 @@ struct Turn<'a> {
     deadline: Instant,
     /// Connections tried.
     attempts: AtomicU32,
-    /// The session that the call belongs to: without it, its requests are not sent at all.
+    /// The session that the call is bound to. If that session is not open, no request is sent.
     bound_to: Option<&'a str>,
-    /// See [`Conversation::is_patient`].
+    /// Whether GET requests are retried after transient failures.
     is_patient: bool,
 }
 
@@ -316,8 +327,8 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Runs the call until its deadline. No `async fn`: that would keep a second place for the call, which is kilobytes
-    /// that each read of each BMC has to allocate and move.
+    /// Runs the call until its deadline. This is not an `async fn`, which would store the call's
+    /// future twice: kilobytes that every read of every BMC would have to allocate and move.
     fn within<T>(
         &self,
         call: impl Future<Output = Result<T, BmcError>>,
@@ -337,7 +348,7 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// The BMC did not answer within this time.
+    /// Returns the error for a BMC that did not respond within this time.
     fn silent(&self, within: Duration) -> BmcError {
         BmcError::Silent {
             bmc: Endpoint::of(self.target).authority.into(),
@@ -354,7 +365,8 @@ mod tests {
     use baton_model::driver::redfish::parse;
     use baton_model::ids::NodeId;
 
-    /// Every read of every BMC allocates its call and moves it twice; what is rare in it (logging in, handshakes) is boxed.
+    /// Every read of every BMC allocates its future and moves it twice, so the rare parts (login,
+    /// handshakes) must be boxed.
     #[test]
     fn a_read_carries_nothing_that_it_seldom_needs() {
         let client = RedfishClient::new(RedfishConfig::default());

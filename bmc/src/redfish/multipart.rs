@@ -1,6 +1,8 @@
-//! One upload of firmware, as a stream beside the calls of its BMC (DSP0266 §Multipart HTTP push updates).
+//! Streams one firmware upload, concurrently with the other calls to its BMC (DSP0266 §Multipart
+//! HTTP push updates).
 //!
-//! The last byte of the file is held back until [`Transfer::gate`] opens. Before that, the upload can end in any way without an effect.
+//! The last byte of the file is held back until [`Transfer::gate`] opens. Before that, the upload
+//! can be aborted at any time without an effect.
 
 use super::exchange::{BODY_BYTES_MAX, ExchangeError, HttpAnswer, exchange};
 use super::stream::Stream;
@@ -20,11 +22,13 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Uploads of one conductor at a time. At 5 MB/s each, they leave a third of a gigabit link to power sync.
+/// Uploads of one conductor at a time. At 5 MB/s each, they leave a third of a gigabit link to
+/// power sync.
 const UPLOADS_MAX: usize = 16;
-/// An upload that has not moved for so long gives up its place. It is also the limit of the command that finishes it.
+/// An upload without progress for this long is aborted, which frees its permit. This is also the
+/// time limit of the command that finishes the upload.
 const STALL_MAX: Duration = Duration::from_secs(120);
-/// Between the parts. It is random, so that no firmware contains it.
+/// The multipart boundary. It is random, so that no firmware contains it.
 const BOUNDARY: &str = "baton6f1d0c9a47e3b8525ad07c41e9f3b26d";
 
 /// The content of a file, with its exact size.
@@ -49,7 +53,7 @@ impl Default for Uploads {
     }
 }
 
-/// What is to be uploaded.
+/// The file and parameters of an upload.
 #[derive(Clone)]
 pub(super) struct Form {
     pub(super) target: Uri,
@@ -62,21 +66,21 @@ pub(super) struct Form {
 pub(super) struct Upload {
     pub(super) task: Box<str>,
     pub(super) form: Form,
-    /// `None` while it waits for a place.
+    /// `None` while the upload waits for a permit.
     pub(super) transfer: Option<Transfer>,
 }
 
 /// A request that is being sent.
 pub(super) struct Transfer {
     bytes: u64,
-    /// Bytes of the file that the connection has not taken.
+    /// Bytes of the file that have not been passed to the connection yet.
     left: Arc<AtomicU64>,
     pub(super) gate: oneshot::Sender<()>,
     pub(super) answer: AbortOnDropHandle<Result<HttpAnswer, ExchangeError>>,
 }
 
 impl Transfer {
-    /// Sends the head of `request` with the form.
+    /// Starts to send `request` in a background task, with `form` and `file` as its multipart body.
     pub(super) fn start(
         stream: Stream,
         request: Request<()>,
@@ -123,7 +127,7 @@ impl Transfer {
         }
     }
 
-    /// How far it is; `None` when it waits for the gate.
+    /// Returns the progress in percent; `None` once the transfer only waits for the gate.
     pub(super) fn percent(&self) -> Option<u64> {
         let left = self.left.load(Ordering::Relaxed);
         (left > 1).then(|| (self.bytes - left) * 100 / self.bytes)
@@ -146,7 +150,8 @@ struct Parts {
     file: File,
     left: Arc<AtomicU64>,
     opened: oneshot::Receiver<()>,
-    /// What is held back.
+    /// The bytes that are held back until the gate opens: the last byte of the file and the closing
+    /// boundary.
     tail: Vec<u8>,
 }
 

@@ -1,8 +1,10 @@
-//! Where a machine's boot override stands: in the system, or in the resource that holds the settings of its next start. Sources:
-//! DSP0266 §Settings resource; sushy `resources/system/system.py` (`BootField`, `set_system_boot_options`), which knows both kinds.
+//! Finds a machine's boot override, which is either in the system or in the settings resource for
+//! its next boot. Sources: DSP0266 §Settings resource; sushy `resources/system/system.py`
+//! (`BootField`, `set_system_boot_options`), which supports both.
 //!
-//! Dell's iDRAC 10, Nokia, and newer MegaRACs of AMI (NVIDIA DGX, ASRock Rack, Lenovo TSM) take changes in the settings only.
-//! Others have such a resource for the boot order alone. So a property is changed where it is shown, in the settings if it is in both.
+//! Dell's iDRAC 10, Nokia, and newer MegaRACs of AMI (NVIDIA DGX, ASRock Rack, Lenovo TSM) accept
+//! changes only in the settings resource. Others have such a resource only for the boot order. So a
+//! property is changed in the resource that has it, and in the settings resource if both have it.
 
 use super::answer;
 use super::change::version_in;
@@ -12,20 +14,21 @@ use hyper::Uri;
 use hyper::header::HeaderValue;
 use serde_json::{Map, Value, json};
 
-/// What the override can be set to.
+/// The annotation that lists the allowed override targets.
 const ALLOWED: &str = "BootSourceOverrideTarget@Redfish.AllowableValues";
 
-/// What the target `UefiHttp` boots. Without it, the firmware asks DHCP.
+/// The property with the URL that the target `UefiHttp` boots. Without it, the firmware gets the
+/// URL from DHCP.
 pub(super) const HTTP_URI: &str = "HttpBootUri";
 
-/// The boot override, wherever it stands.
+/// The boot override, from the system and its settings resource.
 pub(super) struct Overrides {
     pub(super) system: Value,
     version: Option<HeaderValue>,
     settings: Option<Settings>,
 }
 
-/// The settings of the next start.
+/// The settings resource, which holds the values for the next boot.
 struct Settings {
     path: Uri,
     version: Option<HeaderValue>,
@@ -33,7 +36,7 @@ struct Settings {
 }
 
 impl Overrides {
-    /// Those of a system that has no settings besides.
+    /// Creates the override of a system without a settings resource.
     #[cfg(test)]
     pub(super) const fn of(system: Value) -> Self {
         Self {
@@ -50,24 +53,24 @@ impl Overrides {
         all.filter_map(|resource| resource.get("Boot"))
     }
 
-    /// A property of the override. What the system does not tell may be in its settings.
+    /// Returns a property of the override, from the system or else from its settings resource.
     pub(super) fn get(&self, field: &str) -> Option<&str> {
         let key = format!("BootSourceOverride{field}");
         self.places().find_map(|boot| boot.get(&key)?.as_str())
     }
 
-    /// Whether the BMC knows a property, be it without a value.
+    /// Whether the BMC has this property, even if its value is null.
     pub(super) fn names(&self, field: &str) -> bool {
         let key = format!("BootSourceOverride{field}");
         self.places().any(|boot| boot.get(&key).is_some())
     }
 
-    /// The address for HTTP boot, if the BMC knows this property.
+    /// Returns the URL for HTTP boot, if the BMC has this property.
     pub(super) fn http_uri(&self) -> Option<&Value> {
         self.places().filter_map(|boot| boot.get(HTTP_URI)).last()
     }
 
-    /// The words for devices that the BMC allows; empty if it names none.
+    /// Returns the override targets that the BMC allows; empty if it lists none.
     pub(super) fn allowed(&self) -> Vec<&str> {
         let list = self.places().find_map(|boot| {
             boot.get(ALLOWED)?
@@ -112,7 +115,7 @@ impl Conversation<'_> {
         })
     }
 
-    /// Changes properties of the override, each where it stands.
+    /// Changes properties of the override, each in the resource that has it.
     pub(super) async fn change_overrides(
         &mut self,
         overrides: Overrides,

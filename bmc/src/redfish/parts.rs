@@ -1,22 +1,24 @@
-//! What the resources of a machine say that Ironic wants to know, in Ironic's words. Sources: DSP2046 ComputerSystem, Processor,
-//! EthernetInterface, Storage, Drive; Ironic `redfish/inspect.py` for what counts and how it is named.
+//! Converts the hardware resources of a machine into Ironic's inventory format. Sources: DSP2046
+//! ComputerSystem, Processor, EthernetInterface, Storage, Drive; Ironic `redfish/inspect.py` for
+//! the selection of fields and their names.
 //!
-//! Each resource is reduced to that as soon as it has come, so a large machine, or a BMC that says too much, costs little memory.
+//! Each resource is converted as soon as it arrives, so a large machine or a verbose BMC costs
+//! little memory.
 
 use super::answer;
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Inventory};
 use serde_json::{Map, Value, json};
 
-/// Smaller than this is a boot stick, not a disk (Ironic).
+/// A smaller device is treated as a boot stick and not as a disk, as in Ironic.
 const DISK_BYTES_MIN: u64 = 4 << 30;
 
-/// Most words of one list, such as the protocols of a controller.
+/// Maximum entries of one list of strings, such as the protocols of a controller.
 const WORDS_MAX: usize = 16;
 /// Most controllers of one storage subsystem that are shown.
 const CONTROLLERS_MAX: usize = 8;
 
-/// Ironic's words for `InstructionSet`.
+/// Ironic's names for the values of `InstructionSet`.
 const INSTRUCTION_SETS: [(&str, &str); 7] = [
     ("x86-64", "x86_64"),
     ("x86", "i686"),
@@ -27,7 +29,7 @@ const INSTRUCTION_SETS: [(&str, &str); 7] = [
     ("MIPS64", "mips64"),
 ];
 
-/// Puts in what is known.
+/// Inserts `value` unless it is `None`.
 fn put(map: &mut Map<String, Value>, key: &str, value: Option<impl Into<Value>>) {
     if let Some(value) = value {
         map.insert(key.to_owned(), value.into());
@@ -62,7 +64,8 @@ fn status(resource: &Value) -> Option<Value> {
     (!shown.is_empty()).then_some(Value::Object(shown))
 }
 
-// --- Processors -----------------------------------------------------------------------------------------------------------
+// ---
+// Processors -----------------------------------------------------------------------------------------------------------
 
 /// A processor that runs the operating system.
 pub(super) struct Processor {
@@ -84,7 +87,7 @@ impl Processor {
             .and_then(known)
             .map(|(_, arch)| *arch);
         let arch = by_set.or_else(|| match word("ProcessorArchitecture")? {
-            // Whoever names no instruction set is new enough for 64 bits.
+            // A processor without a known instruction set is assumed to be recent, and so 64-bit.
             "x86" => Some("x86_64"),
             "ARM" => Some("aarch64"),
             _ => None,
@@ -98,9 +101,11 @@ impl Processor {
     }
 }
 
-// --- Network ----------------------------------------------------------------------------------------------------------------
+// ---
+// Network ----------------------------------------------------------------------------------------------------------------
 
-/// A MAC address in lower case with colons; `None` for anything else, and for what no card has: zeros, and groups of cards.
+/// Normalises a MAC address to lower case with colons. Returns `None` for invalid text, and for
+/// addresses that no card has: all zeros, and multicast.
 fn mac(text: &str) -> Option<String> {
     let pairs: Vec<&str> = text.trim().split([':', '-']).collect();
     let bytes: Option<Vec<u8>> = pairs
@@ -123,7 +128,8 @@ pub(super) struct Interface {
 }
 
 impl Interface {
-    /// Whatever the BMC says of its link: the deploy agent in a machine finds its node by any of them. `None` without an address.
+    /// Parses an interface regardless of its link state, because the deploy agent may look up its
+    /// node by any MAC address. Returns `None` if it has no address.
     pub(super) fn of(interface: &Value) -> Option<Self> {
         let mac = ["MACAddress", "PermanentMACAddress"]
             .into_iter()
@@ -139,14 +145,15 @@ impl Interface {
     }
 }
 
-// --- Storage ------------------------------------------------------------------------------------------------------------------
+// ---
+// Storage ------------------------------------------------------------------------------------------------------------------
 
 /// A drive, or a device of the older SimpleStorage.
 pub(super) struct Disk {
     bytes: Option<u64>,
-    /// As one of the machine's disks.
+    /// The entry in the inventory's `disks`.
     shown: Value,
-    /// As a part of its controller.
+    /// The entry in the `drives` of its storage controller.
     part: Value,
 }
 
@@ -220,7 +227,8 @@ impl Storage {
     }
 }
 
-// --- PCI ----------------------------------------------------------------------------------------------------------------------
+// ---
+// PCI ----------------------------------------------------------------------------------------------------------------------
 
 /// A function of a PCI device, with the names that the deploy agent gives to the same things.
 pub(super) fn pci_function(function: &Value) -> Option<Value> {
@@ -238,18 +246,20 @@ pub(super) fn pci_function(function: &Value) -> Option<Value> {
     (!shown.is_empty()).then_some(Value::Object(shown))
 }
 
-/// The smallest that is a disk.
+/// Returns the smallest size that is at least `DISK_BYTES_MIN`.
 fn smallest(sizes: impl Iterator<Item = u64>) -> Option<u64> {
     sizes.filter(|bytes| *bytes >= DISK_BYTES_MIN).min()
 }
 
-// --- All of it ----------------------------------------------------------------------------------------------------------------
+// --- All of
+// it ----------------------------------------------------------------------------------------------------------------
 
 /// All that was read of a machine.
 #[derive(Default)]
 pub(super) struct Parts {
     pub(super) system: Value,
-    /// The property of the system with the number on the machine's label.
+    /// The vendor-specific property of the system that holds the serial number on the machine's
+    /// label.
     pub(super) serial: Option<&'static str>,
     pub(super) processors: Vec<Processor>,
     pub(super) interfaces: Vec<Interface>,
@@ -270,7 +280,7 @@ impl Parts {
             .system
             .pointer("/MemorySummary/TotalSystemMemoryGiB")?
             .as_f64()?;
-        // Some report fractions; nobody has an exbibyte.
+        // Some BMCs report fractions. Implausibly large values are rejected.
         let mib = (gib * 1024.0).round();
         (mib > 0.0 && mib < 1e15).then(|| {
             #[expect(

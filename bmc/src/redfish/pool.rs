@@ -1,10 +1,11 @@
-//! What is kept per BMC between calls, and for how long.
+//! The state that is kept per BMC between calls, and its expiry.
 //!
-//! A [`Link`] holds one connection at most, the session, and what was learned about the BMC. Its lock is the promise
-//! that only one conversation with a BMC runs at a time. A clock hand moves one place with every call: it closes
-//! connections that nobody used for a while and drops links that nobody used for long, so everything here is bounded
-//! without a task of its own. The invariant: a link that leaves the table is marked `retired` in the same breath, so
-//! that nobody logs in on it afterwards and whoever still holds it ends its session.
+//! A [`Link`] holds at most one connection, the session, and cached facts about the BMC. Its lock
+//! ensures that only one call to a BMC runs at a time. Expiry uses the clock algorithm: each call
+//! advances a "hand" by one entry, which closes idle connections and drops links that were idle for
+//! longer. So the pool is bounded without a background task. Invariant: a link is marked `retired`
+//! at the moment it leaves the table, so that no call logs in on it afterwards, and a call that
+//! still holds it closes its session.
 
 use super::answer::ResetAction;
 use super::config::Period;
@@ -23,19 +24,21 @@ use std::time::Duration;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
-/// Places the clock hand moves per call: every link is looked at once while each of them is called once.
+/// Entries that the clock hand advances per call. If each BMC is called once, each link is checked
+/// once.
 const HAND_STEPS: usize = 1;
-/// Places the hand moves at most in search of somebody to make room; after that the first one it saw has to.
+/// Maximum entries that the hand checks to find one to evict. After that, the first one that it
+/// checked is evicted.
 const EVICTION_STEPS: usize = 256;
 
-/// How a BMC is logged in to, as far as that has been found out.
+/// The authentication method that is known to work with a BMC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Login {
     /// Not tried yet.
     Unknown,
     /// A session worked here; nothing weaker is tried any more.
     Session,
-    /// The BMC has no sessions for us; basic works or is being tried.
+    /// The BMC does not give us a session; basic authentication works or is being tried.
     Basic,
 }
 
@@ -58,7 +61,7 @@ pub(super) struct Link {
     /// `Authorization` for basic, made when first needed.
     pub(super) basic: Option<HeaderValue>,
     pub(super) login: Login,
-    /// The last answer came to basic credentials.
+    /// The last response showed that the BMC accepts our basic credentials.
     pub(super) basic_works: bool,
     pub(super) session: Option<RedfishSession>,
     /// `Links.Sessions` of the service root.
@@ -67,10 +70,10 @@ pub(super) struct Link {
     pub(super) systems: Option<Uri>,
     /// The system to manage.
     pub(super) system: Option<Uri>,
-    /// How to reset it; known after the first whole read.
+    /// The reset action of the system; known after the first full read.
     pub(super) reset: Option<Box<ResetAction>>,
     pub(super) vendor: &'static Vendor,
-    /// Until when "on" means nothing yet: the BMC took a restart a moment ago.
+    /// After the BMC has accepted a restart, a reading of "on" is not trusted until this time.
     pub(super) settles_until: Option<Instant>,
     /// The BMC refused `Accept-Encoding: identity`.
     pub(super) any_encoding: bool,
@@ -80,7 +83,7 @@ pub(super) struct Link {
     pub(super) insertion: Option<Box<Insertion>>,
     /// Firmware that is being sent to it.
     pub(super) upload: Option<Box<Upload>>,
-    /// Shared with the link's place in the table.
+    /// Shared with the link's `Entry` in the table.
     retired: Arc<AtomicBool>,
 }
 
@@ -111,7 +114,7 @@ impl Link {
         }
     }
 
-    /// Whether it has left the table; then the BMC must be looked up again.
+    /// Whether the link has left the table. If so, the caller must look up the BMC again.
     pub(super) fn is_retired(&self) -> bool {
         self.retired.load(Ordering::Acquire)
     }
@@ -122,7 +125,7 @@ impl Link {
         session.location.as_ref().map(Uri::path)
     }
 
-    /// Forgets where things are on this BMC, not who we are to it.
+    /// Clears the cached resource paths, but keeps the session and credentials.
     pub(super) fn forget_paths(&mut self) {
         self.sessions = None;
         self.systems = None;
@@ -131,15 +134,15 @@ impl Link {
     }
 }
 
-/// One place in the table.
+/// One entry of the table.
 pub(super) struct Entry {
     pub(super) link: Arc<AsyncMutex<Link>>,
     target: Arc<RedfishTarget>,
     /// Milliseconds since the pool was made.
     used_ms: AtomicU64,
-    /// Set by every use, cleared by the hand: second chance.
+    /// Set by every use and cleared by the clock hand (second-chance eviction).
     used_since_hand: AtomicBool,
-    /// It is no longer in the map.
+    /// Set when the entry is removed from the map.
     retired: Arc<AtomicBool>,
 }
 
@@ -151,7 +154,8 @@ impl Entry {
             .is_ok_and(|mut link| link.stream.take().is_some())
     }
 
-    /// Leaves the map. The caller ends the session once it gets the link's lock.
+    /// Removes the entry from the map. The caller must close the session once it gets the link's
+    /// lock.
     fn retire(&self, entries: &mut HashMap<Arc<RedfishTarget>, Arc<Self>>) -> Retired {
         self.retired.store(true, Ordering::Release);
         entries.remove(&self.target);
@@ -181,7 +185,8 @@ pub(super) struct Pool {
 #[derive(Default)]
 struct Table {
     entries: HashMap<Arc<RedfishTarget>, Arc<Entry>>,
-    /// Every entry once; the front is where the hand stands. May name entries that have left the map.
+    /// Every entry once; the clock hand is at the front. May still contain entries that have left
+    /// the map.
     ring: VecDeque<Arc<Entry>>,
 }
 
@@ -207,12 +212,14 @@ impl Pool {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The link of a target, made if need be, and whatever the hand retired on its way.
+    /// Returns the link of a target, which is created if needed, and the links that were retired
+    /// during this lookup.
     pub(super) fn link(&self, target: &Arc<RedfishTarget>) -> (Retired, Vec<Retired>) {
         let now = self.now_ms();
         let mut table = self.lock();
         let mut retired = Vec::new();
-        // One step more while the ring names entries that have left, so that they go faster than they come.
+        // Advance one extra entry while the ring contains retired entries, so that they are removed
+        // faster than they accumulate.
         let extra = usize::from(table.ring.len() > table.entries.len());
         self.move_hand(&mut table, HAND_STEPS + extra, now, &mut retired);
         if let Some(entry) = table.entries.get(target) {
@@ -237,7 +244,7 @@ impl Pool {
         (Arc::clone(&entry.link), retired)
     }
 
-    /// Looks at the next entries of the ring and ends what is idle.
+    /// Advances the clock hand: closes idle connections and retires idle links.
     fn move_hand(&self, table: &mut Table, steps: usize, now: u64, retired: &mut Vec<Retired>) {
         let connection_idle = millis(self.connection_idle.get());
         let target_idle = millis(self.limits.target_idle);
@@ -260,7 +267,8 @@ impl Pool {
         }
     }
 
-    /// Retires the first entry of the ring that nobody used since the hand was last there; if all were used, the first.
+    /// Retires the first entry of the ring that nobody used since the hand was last there; if all
+    /// were used, the first.
     fn make_room(&self, table: &mut Table, retired: &mut Vec<Retired>) {
         let mut spare = None;
         for _ in 0..EVICTION_STEPS.min(table.ring.len()) {
@@ -282,17 +290,18 @@ impl Pool {
         }
     }
 
-    /// Whether one more connection would be one too many.
+    /// Whether the number of open connections has reached the limit.
     pub(super) fn is_full(&self) -> bool {
         self.open.load(Ordering::Relaxed) >= self.limits.connections_max
     }
 
-    /// Whether more connections are open than may be: calls in flight took them.
+    /// Whether the limit of open connections is exceeded, which calls in flight can cause.
     pub(super) fn is_over(&self) -> bool {
         self.open.load(Ordering::Relaxed) > self.limits.connections_max
     }
 
-    /// Closes one connection that nobody used lately. Its link, and so its session and TLS ticket, stay.
+    /// Closes one connection that nobody used lately. Its link, and so its session and TLS ticket,
+    /// stay.
     pub(super) fn close_one(&self) {
         let mut table = self.lock();
         let mut spare = None;
@@ -310,7 +319,7 @@ impl Pool {
                 return;
             }
         }
-        // Everybody was used since the hand came by: take the first one all the same.
+        // All connections were used since the hand last passed, so close the first one anyway.
         if let Some(entry) = spare {
             entry.close();
         }
@@ -343,10 +352,10 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// What it would mean if a request were carried out twice.
+/// Whether it is safe if a request is carried out twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Twice {
-    /// Nothing: it asks, deletes, or names a state that is wanted.
+    /// The request is idempotent: it reads, deletes, or sets a desired state.
     Harmless,
     /// An action would happen twice.
     Harmful,
@@ -362,24 +371,24 @@ impl Twice {
     }
 }
 
-/// What is known of a BMC's connections.
+/// Whether a BMC's connections can be reused, as observed so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(super) enum Reuse {
-    /// None has been used twice yet.
+    /// No connection has been reused yet.
     #[default]
     Untried,
-    /// The last one was.
+    /// The last reuse of a connection succeeded.
     Works,
-    /// So many in a row broke at the second request.
+    /// This many connections in a row broke when they were reused.
     Breaks(u8),
 }
 
-/// An image that a BMC was told to insert.
+/// A pending insertion of an image into a virtual drive.
 #[derive(Clone)]
 pub(super) struct Insertion {
     pub(super) image: Box<str>,
     pub(super) drive: Uri,
     pub(super) since: Instant,
-    /// The BMC has said yes.
+    /// The BMC has accepted the request.
     pub(super) is_accepted: bool,
 }

@@ -1,8 +1,9 @@
-//! Power commands: which reset to ask for and what the answer means. Sources: DSP2046 `ComputerSystem.Reset`; Ironic
-//! `redfish/power.py` for 400 and 409 answers of a machine that is already there.
+//! Power commands: chooses the reset type and interprets the response. Sources: DSP2046
+//! `ComputerSystem.Reset`; Ironic `redfish/power.py` for 400 and 409 responses from a machine that
+//! is already in the target state.
 //!
-//! A command that is known to the BMC goes out as one POST with no read before it. Nothing is sent twice unless the BMC
-//! said that it does not know the word.
+//! Once the reset action is cached, a command is one POST with no read before it. A second POST is
+//! sent only if the BMC rejected the reset type, or the action has moved.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -14,11 +15,11 @@ use bytes::Bytes;
 use hyper::{Method, StatusCode};
 use tokio::time::Instant;
 
-/// What became of one try.
+/// The outcome of requesting one reset type.
 enum Tried {
-    /// The BMC took it, or the machine is there already.
+    /// The BMC accepted the request, or the machine is already in the target state.
     Done,
-    /// The BMC does not know the word; the next substitute may do.
+    /// The BMC does not support this reset type; the next alternative may work.
     UnknownWord(BmcError),
     /// The action has moved.
     Gone,
@@ -68,7 +69,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// Asks for one reset type.
+    /// Requests one reset type.
     async fn try_reset(
         &mut self,
         target: &hyper::Uri,
@@ -102,8 +103,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// A press of the button does the opposite of what is wanted where the machine is there already, so the state must
-    /// be known, freshly.
+    /// Reads whether the machine is already in the target state. The power button toggles, so
+    /// pressing it in that case would do the opposite of what is wanted.
     async fn is_there_before_a_press(&mut self, action: PowerAction) -> Result<bool, BmcError> {
         let (reading, _) = self.read_power().await?;
         if reaches(action, reading) {
@@ -123,7 +124,8 @@ impl Conversation<'_> {
         })
     }
 
-    /// 400 and 409: the machine may be where it should be; then all is well.
+    /// Interprets a 400 or 409 response. It counts as success if the machine is already in the
+    /// target state.
     async fn judge_refusal(
         &mut self,
         action: PowerAction,
@@ -150,7 +152,8 @@ impl Conversation<'_> {
     }
 }
 
-/// Whether the machine is on before and after, so that "on" does not tell that it happened.
+/// Whether the machine is on before and after the action, so that a reading of "on" does not show
+/// that the action has happened.
 const fn restarts(action: PowerAction) -> bool {
     matches!(
         action,
@@ -158,7 +161,7 @@ const fn restarts(action: PowerAction) -> bool {
     )
 }
 
-/// Whether a machine in this state is where the action would bring it.
+/// Whether `reading` is the target state of `action`, or the transition to it.
 const fn reaches(action: PowerAction, reading: PowerReading) -> bool {
     match action {
         PowerAction::On => matches!(reading, PowerReading::On | PowerReading::PoweringOn),
@@ -171,7 +174,8 @@ const fn reaches(action: PowerAction, reading: PowerReading) -> bool {
     }
 }
 
-/// Whether the BMC's words say that the machine is there already (the texts are those Ironic looks for).
+/// Whether the error message reports that the machine is already in the target state. Ironic
+/// matches the same texts.
 fn says_already_there(action: PowerAction, words: &str) -> bool {
     let words = words.to_ascii_lowercase();
     let state = if action == PowerAction::On {
@@ -183,7 +187,7 @@ fn says_already_there(action: PowerAction, words: &str) -> bool {
         || words.contains(&format!("already powered {state}"))
 }
 
-/// Message ids of DSP0268's Base registry that refuse the value of a parameter.
+/// Whether the message has an id of DSP0268's Base registry that rejects the value of a parameter.
 fn is_unknown_word(words: &str) -> bool {
     [
         "ActionParameterNotSupported",

@@ -28,7 +28,7 @@ macro_rules! reset_types {
 reset_types! {
     /// Turn on.
     On,
-    /// Turn on, whatever stands against it.
+    /// Turn on immediately.
     ForceOn,
     /// Cut the power.
     ForceOff,
@@ -36,9 +36,9 @@ reset_types! {
     GracefulShutdown,
     /// Ask the operating system to restart.
     GracefulRestart,
-    /// Restart without asking.
+    /// Restart without shutting down the operating system.
     ForceRestart,
-    /// Take the power away and give it back.
+    /// Power off, then on again.
     PowerCycle,
     /// Do as a short press of the power button does, which depends on the power state.
     PushPowerButton,
@@ -47,7 +47,7 @@ reset_types! {
 }
 
 impl ResetType {
-    /// The type of a word; `None` for the words that baton never sends.
+    /// Parses a `ResetType` value; `None` for the values that baton never sends.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Self> {
         Self::ALL

@@ -1,6 +1,6 @@
-//! Walking from resource to resource. What is not there is skipped: BMCs name resources that they do not serve, or serve to
-//! those only who have paid for them. A resource that the BMC fails to serve is no such thing: what is made of a machine without it
-//! would be wrong.
+//! Reads resources and follows their links. An absent resource is skipped, because BMCs link to
+//! resources that they do not serve, or serve only with a paid licence. A server error is not
+//! treated as absence, because a result without that resource would be wrong.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -10,18 +10,18 @@ use baton_model::machine::BmcError;
 use hyper::{Method, StatusCode, Uri};
 use serde_json::Value;
 
-/// Whether an answer says that the resource is not there, at least not for this user.
+/// Whether the status means that the resource does not exist, at least for this user.
 fn is_absent(status: StatusCode) -> bool {
     status.is_client_error() || status == StatusCode::NOT_IMPLEMENTED
 }
 
 impl Conversation<'_> {
-    /// A resource, if it is there.
+    /// Reads a resource; `None` if it is absent.
     pub(super) async fn resource(&mut self, path: &Uri) -> Result<Option<Value>, BmcError> {
         Ok(self.versioned(path).await?.map(|(resource, _)| resource))
     }
 
-    /// A resource with the answer that it came in, if it is there.
+    /// Reads a resource and also returns the response, for its ETag; `None` if it is absent.
     pub(super) async fn versioned(
         &mut self,
         path: &Uri,
@@ -40,12 +40,12 @@ impl Conversation<'_> {
         }
     }
 
-    /// A path that the BMC has named before.
+    /// Parses a path that the BMC has returned earlier.
     pub(super) fn named(&self, path: &str) -> Result<Uri, BmcError> {
         answer::link(path).ok_or_else(|| self.unsupported("this is no path"))
     }
 
-    /// A resource for whoever wants to know all that the BMC says; empty if it is not there.
+    /// Reads a resource as raw JSON; empty if it is absent.
     pub(super) async fn read_resource(&mut self, path: &str) -> Result<Json, BmcError> {
         let path = self.named(path)?;
         let found = self.resource(&path).await?;
@@ -53,7 +53,7 @@ impl Conversation<'_> {
         Ok(found.map_or(Json::EMPTY, Json::from_map))
     }
 
-    /// A resource without which nothing can be done. The error has the BMC's words.
+    /// Reads a resource that must exist. The error includes the BMC's message.
     pub(super) async fn required(&mut self, path: &Uri) -> Result<Value, BmcError> {
         let answer = self.request(&Method::GET, path, None).await?;
         if !answer.status.is_success() {
@@ -62,7 +62,7 @@ impl Conversation<'_> {
         answer::resource(&answer.body).map_err(|reason| self.garbled(&reason))
     }
 
-    /// The resource that another one links to.
+    /// Reads the resource that `resource` links to at `pointer`.
     pub(super) async fn linked(
         &mut self,
         resource: &Value,
@@ -74,7 +74,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// The first members of a collection that another resource links to.
+    /// Reads the first `max` members of the collection that `resource` links to at `pointer`.
     pub(super) async fn members_of(
         &mut self,
         resource: &Value,
@@ -85,7 +85,7 @@ impl Conversation<'_> {
             .await
     }
 
-    /// What is wanted of each of them.
+    /// Like `members_of`, but maps and filters each member with `wanted`.
     pub(super) async fn each_of<T>(
         &mut self,
         resource: &Value,
@@ -99,7 +99,8 @@ impl Conversation<'_> {
         self.each(&answer::members(&collection), max, wanted).await
     }
 
-    /// What is wanted of each of the resources at these paths, as far as they are there.
+    /// Reads the first `max` of these paths, and maps and filters each resource with `wanted`.
+    /// Absent resources are skipped.
     pub(super) async fn each<T>(
         &mut self,
         paths: &[Uri],
@@ -115,7 +116,7 @@ impl Conversation<'_> {
     }
 }
 
-/// The links in a list of links.
+/// Returns the links in the array at `pointer`.
 pub(super) fn links(resource: &Value, pointer: &str) -> Vec<Uri> {
     let list = resource.pointer(pointer).and_then(Value::as_array);
     list.into_iter()

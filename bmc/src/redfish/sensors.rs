@@ -1,7 +1,8 @@
-//! Sensors and the health of parts, one resource per call. Source: DSP2046, the schemas that are named below.
+//! Sensors and the health of parts, one resource per call. Source: DSP2046, the schemas that are
+//! named below.
 //!
-//! `Thermal` and `Power` tell in two requests what their successors tell in one per sensor, so they are preferred where a chassis
-//! has both.
+//! `Thermal` and `Power` return in two requests what their successors return in one request per
+//! sensor, so they are preferred if a chassis has both.
 
 use super::answer::{self, link_at};
 use super::conversation::Conversation;
@@ -13,7 +14,7 @@ use hyper::Uri;
 use serde_json::Value;
 
 impl Conversation<'_> {
-    /// What one source tells.
+    /// Reads one resource, and returns its sensors and the sources to read next.
     pub(super) async fn read_sensors(
         &mut self,
         source: &SensorSource,
@@ -33,7 +34,7 @@ fn part(sensors: Vec<Sensor>, more: Vec<Uri>) -> SensorPart {
     SensorPart { sensors, more }
 }
 
-/// The worse of a part's own health and that of what belongs to it.
+/// Returns the worse of a part's `Health` and `HealthRollup`.
 fn rollup(part: &Value) -> Option<Health> {
     let all = part["Status"]["HealthRollup"]
         .as_str()
@@ -65,12 +66,12 @@ fn of_system(system: &Value) -> SensorPart {
     });
     let mut more = links(system, "/Links/Chassis");
     if more.is_empty() {
-        // HPE Cray EX names none, and has one with the id of the system.
+        // HPE Cray EX links to no chassis, but has one with the id of the system.
         let path = system["@odata.id"].as_str().unwrap_or_default();
         more.extend(answer::link(&path.replace("/Systems/", "/Chassis/")));
     }
     more.extend(link_at(system, "/Storage").or_else(|| link_at(system, "/SimpleStorage")));
-    // Each module is a request.
+    // Each memory module costs a request, so they are read only if the summary is not OK.
     more.extend(link_at(system, "/Memory").filter(|_| memory != Some(Health::Ok)));
     part(sensors.into(), more)
 }
@@ -113,7 +114,8 @@ fn of_resource(resource: &Value) -> SensorPart {
                 name: answer::text(one, "Name").unwrap_or_else(|| "Consumption".into()),
                 id: None,
                 measure: measure(one, Unit::Watts, &["/PowerConsumedWatts"]),
-                // Its status is that of the power limit: `Critical` on a Gigabyte H262 that has none.
+                // Its status is that of the power limit: `Critical` on a Gigabyte H262 that has
+                // none.
                 health: None,
             }));
             let supply = |one| {
@@ -177,7 +179,8 @@ fn of_chassis(chassis: &Value) -> Vec<Uri> {
     more
 }
 
-/// The unit of a sensor, if it is one that is read. BMCs agree on units more than on `ReadingType`.
+/// Returns the unit of a sensor, if baton reads sensors of this kind. `ReadingUnits` is more
+/// consistent across BMCs than `ReadingType`.
 fn unit(sensor: &Value) -> Option<Unit> {
     match sensor["ReadingUnits"]
         .as_str()
@@ -190,7 +193,7 @@ fn unit(sensor: &Value) -> Option<Unit> {
     }
 }
 
-/// The first of these values that a part has.
+/// Returns the value at the first of `pointers` that the part has.
 fn measure(part: &Value, unit: Unit, pointers: &[&str]) -> Option<Measure> {
     let value = pointers
         .iter()
@@ -198,12 +201,12 @@ fn measure(part: &Value, unit: Unit, pointers: &[&str]) -> Option<Measure> {
     Measure::new(value, unit)
 }
 
-/// Empty slots show readings of 0, and some a health.
+/// Whether the part is installed. Empty slots report readings of 0, and some report a health.
 fn is_there(part: &Value) -> bool {
     part["Status"]["State"] != "Absent"
 }
 
-/// A part with its name and health.
+/// Returns a sensor with the name and health of a part.
 fn judged(part: &Value, kind: SensorKind) -> Sensor {
     let name = ["Name", "FanName", "MemberId"]
         .into_iter()
@@ -217,7 +220,7 @@ fn judged(part: &Value, kind: SensorKind) -> Sensor {
     }
 }
 
-/// The same with its value.
+/// Returns a sensor with the name, health and measured value of a part.
 fn measuring(part: &Value, unit: Unit, pointers: &[&str]) -> Sensor {
     let measures = is_there(part) && part["Status"]["State"] != "Disabled";
     Sensor {
@@ -226,7 +229,8 @@ fn measuring(part: &Value, unit: Unit, pointers: &[&str]) -> Sensor {
     }
 }
 
-/// A part whose name may be only its model: the id tells which one to replace.
+/// Like `health_sensor`, but appends the id to the name. The name may be only the model, and the id
+/// shows which part to replace.
 fn with_id(part: &Value, kind: SensorKind) -> Sensor {
     let mut sensor = judged(part, kind);
     if let Some(id) = answer::text(part, "Id").filter(|id| *id != sensor.name) {
@@ -235,7 +239,8 @@ fn with_id(part: &Value, kind: SensorKind) -> Sensor {
     sensor
 }
 
-/// HPE gives all power supplies the same name.
+/// Numbers the sensors if their names are equal, because HPE gives all power supplies the same
+/// name.
 fn numbered(mut all: Vec<Sensor>) -> Vec<Sensor> {
     if matches!(&*all, [first, second, ..] if first.name == second.name) {
         for (sensor, number) in all.iter_mut().zip(1..) {

@@ -1,5 +1,6 @@
-//! Logging in and out. Sources: DSP0266 §Sessions; the order of what is tried is Ironic's (`redfish_auth_type`) and
-//! sushy's (`auth.py`): `auto` tries a session, then basic, and never goes back to basic once a session worked.
+//! Logging in and out. Sources: DSP0266 §Sessions; the order of what is tried is Ironic's
+//! (`redfish_auth_type`) and sushy's (`auth.py`): `auto` tries a session, then basic, and never
+//! goes back to basic once a session worked.
 
 use super::Counters;
 use super::answer;
@@ -21,11 +22,12 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Every session's path has this in it (DSP0266 §Sessions), so that nothing else is ever deleted.
+/// Every session path contains this segment (DSP0266 §Sessions). It is checked so that no other
+/// resource is ever deleted.
 const SESSIONS_SEGMENT: &str = "/Sessions/";
 
-/// An older session makes place for a new one: iDRAC 9 with old firmware stops to answer on sessions that are kept for weeks
-/// (check_redfish issue 166).
+/// A session is replaced at this age: iDRAC 9 with old firmware stops responding on sessions that
+/// are kept for weeks (check_redfish issue 166).
 const SESSION_AGE_MAX: Duration = Duration::from_hours(24);
 
 /// The accounts that have had a session. Unlike a link, this outlasts a change of the password.
@@ -33,7 +35,7 @@ const SESSION_AGE_MAX: Duration = Duration::from_hours(24);
 pub(super) struct Accounts(Mutex<HashSet<u64>>);
 
 impl Accounts {
-    /// Ten times the nodes of the largest cluster, in 18 MiB at most. Then it starts anew.
+    /// Ten times the nodes of the largest cluster, in 18 MiB at most. A full set is cleared.
     const MAX: usize = 1 << 20;
 
     fn key(known: &HashSet<u64>, target: &RedfishTarget) -> u64 {
@@ -85,7 +87,7 @@ impl Conversation<'_> {
             .map(|session| (X_AUTH_TOKEN, session.token.clone())))
     }
 
-    /// `Authorization: Basic`, made once.
+    /// Returns the `Authorization: Basic` header, which is cached in the link.
     fn basic(&mut self) -> Result<HeaderValue, BmcError> {
         if let Some(basic) = &self.link.basic {
             return Ok(basic.clone());
@@ -109,7 +111,7 @@ impl Conversation<'_> {
             "Password": self.target.password.expose(),
         });
         let body = Bytes::from(body.to_string());
-        // At worst, two sessions are open, one of which ends by itself.
+        // Safe to repeat: at worst two sessions are opened, and one of them expires.
         let answer = self
             .fetch(
                 &Method::POST,
@@ -128,17 +130,20 @@ impl Conversation<'_> {
                 self.is_known = true;
                 Ok(())
             }
-            // A BMC that asks for patience gets it, from basic as well.
+            // Fall back to basic only if the session table is full. A BMC that is busy for another
+            // reason must not get a basic request either.
             Err(BmcError::Busy { .. }) if may_fall_back && has_no_room(&answer) => {
                 self.basic_this_turn = true;
                 Ok(())
             }
             Err(busy @ BmcError::Busy { .. }) => Err(busy),
-            // Basic authentication would be a second failed login, and BMCs lock accounts after three.
+            // Basic authentication would be a second failed login, and BMCs lock accounts after
+            // three.
             Err(refused @ BmcError::Refused { .. }) if has_had_session => Err(refused),
             Err(error) if may_fall_back => {
                 self.was_session_refused = matches!(error, BmcError::Refused { .. });
-                // What broke may be mended; what was refused stays so.
+                // A server error may be temporary, so fall back for this call only. Any other
+                // failure is taken as permanent.
                 if answer.status.is_server_error() {
                     self.basic_this_turn = true;
                 } else {
@@ -150,7 +155,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// The session that an answer to a login opened.
+    /// Extracts the new session from the response to a login.
     fn opened(&self, answer: &HttpAnswer) -> Result<RedfishSession, BmcError> {
         let status = answer.status;
         if has_no_room(answer)
@@ -162,7 +167,7 @@ impl Conversation<'_> {
         match status {
             status if status.is_success() => {}
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Err(self.refused(answer)),
-            // Many BMCs answer a wrong password with 400 (DSP0266 leaves the status open).
+            // Many BMCs return 400 for a wrong password (DSP0266 leaves the status open).
             StatusCode::BAD_REQUEST => return Err(self.refused(answer)),
             StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
                 return Err(self.misconfigured(&format!(
@@ -172,7 +177,8 @@ impl Conversation<'_> {
             }
             _ => return Err(self.unexpected(answer)),
         }
-        // Copied, because a header of an answer keeps hyper's whole read buffer of 8 KiB alive.
+        // Copied, because a header value of a response keeps hyper's whole read buffer of 8 KiB
+        // alive.
         let copy = |token: &HeaderValue| HeaderValue::from_bytes(token.as_bytes()).ok();
         let token = answer.headers.get(X_AUTH_TOKEN).and_then(copy);
         let mut token = token.ok_or_else(|| {
@@ -195,10 +201,12 @@ impl Conversation<'_> {
         })
     }
 
-    /// Where sessions are made: what the service root says, else the usual place.
+    /// Returns the path of the session collection: the link in the service root, or else the
+    /// standard path.
     async fn sessions_path(&mut self) -> Result<Uri, BmcError> {
         if self.link.sessions.is_none() {
-            // The root must be open to everybody (DSP0266); where it is not, the usual place has to do.
+            // The root must be readable without a login (DSP0266). If it is not, the standard path
+            // is used.
             let root = self.root_path()?;
             let answer = self
                 .fetch(&Method::GET, &root, &None, &None, Twice::Harmless)
@@ -222,7 +230,8 @@ impl Conversation<'_> {
             .ok_or_else(|| self.misconfigured("redfish_address has an unusable path"))
     }
 
-    /// Ends somebody's session by its path. Whether the BMC still knew it; either way it is gone.
+    /// Closes any session by its path. Returns whether the session still existed; either way it is
+    /// gone.
     pub(super) async fn close_session(&mut self, session: &str) -> Result<bool, BmcError> {
         let path = answer::link(session)
             .filter(|path| path.path().contains(SESSIONS_SEGMENT))
@@ -238,7 +247,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Ends the session, if there is one. What the BMC says to that does not matter: it ends sessions by itself too.
+    /// Closes the session, if there is one. A failure is only logged, because the BMC also expires
+    /// sessions itself.
     pub(super) async fn log_out(&mut self) {
         let Some(session) = self.link.session.take() else {
             return;
@@ -255,7 +265,7 @@ impl Conversation<'_> {
     }
 }
 
-/// Whether the BMC says that all its sessions are taken, whatever the status.
+/// Whether the BMC reports that all its sessions are in use, whatever the error status.
 fn has_no_room(answer: &HttpAnswer) -> bool {
     !answer.status.is_success() && Vendor::means_sessions_full(&answer::error_words(&answer.body))
 }

@@ -1,8 +1,8 @@
-//! What the Redfish client counts.
+//! The counters of the Redfish client.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counted since the client was made.
+/// Counters since the client was created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RedfishStats {
     /// Requests sent.
@@ -35,7 +35,7 @@ pub(super) struct Counters {
 }
 
 impl Counters {
-    /// One more.
+    /// Increments a counter.
     pub(super) fn add(counter: &AtomicU64) {
         counter.fetch_add(1, Ordering::Relaxed);
     }

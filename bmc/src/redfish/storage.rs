@@ -1,6 +1,8 @@
-//! RAID controllers with their disks and volumes. Sources: DSP2046 Storage, Drive and Volume; DSP0266 §Operation apply time.
+//! RAID controllers with their disks and volumes. Sources: DSP2046 Storage, Drive and Volume;
+//! DSP0266 §Operation apply time.
 //!
-//! Unlike an inventory, nothing is left out: the disks of a volume that could not be read would look free.
+//! Unlike for an inventory, unreadable resources are errors and are not skipped: the disks of a
+//! skipped volume would look free.
 
 use super::answer;
 use super::change::Order;
@@ -17,7 +19,8 @@ fn word(resource: &Value, key: &str) -> Box<str> {
     answer::text(resource, key).unwrap_or_default()
 }
 
-/// HPE writes the same path with and without a slash at its end.
+/// Returns the path without a trailing slash, because HPE writes the same path with and without
+/// one.
 fn plain(path: &Uri) -> Box<str> {
     path.path().trim_end_matches('/').into()
 }
@@ -67,7 +70,8 @@ fn drive((path, found): &(Uri, Value)) -> Drive {
 fn volume((path, found): &(Uri, Value)) -> Volume {
     let mut drives: Vec<_> = links(found, "/Links/Drives").iter().map(plain).collect();
     drives.sort();
-    // A volume that names no disks may be on any. One that names only some would leave others free.
+    // If any link is unusable, list no disks. A volume without disks is assumed to use any of them,
+    // whereas a partial list would make the others look free.
     if found["Links"]["Drives"].as_array().map(Vec::len) != Some(drives.len()) {
         drives.clear();
     }
@@ -92,7 +96,8 @@ fn volume((path, found): &(Uri, Value)) -> Volume {
     }
 }
 
-/// When changes of this collection are to happen, if it says what it can: at once if possible.
+/// Returns the apply time for changes of this collection, preferably `Immediate`; `None` if the
+/// collection lists no usable one.
 fn apply_time(collection: &Value) -> Option<&'static str> {
     let times = collection["@Redfish.OperationApplyTimeSupport"]["SupportedValues"].as_array()?;
     ["Immediate", "OnReset"]
@@ -137,7 +142,7 @@ impl Conversation<'_> {
         self.every(&collection, "/Members").await
     }
 
-    /// The controllers that say which RAID levels they can create.
+    /// Reads the controllers that list RAID levels that they can create.
     pub(super) async fn read_storage(&mut self) -> Result<Vec<Controller>, BmcError> {
         let system = self.read_system().await?;
         let mut found = Vec::new();
@@ -204,7 +209,7 @@ impl Conversation<'_> {
         })
     }
 
-    /// The request that deletes one.
+    /// Builds the request that deletes a volume.
     pub(super) async fn order_deletion(
         &mut self,
         collection: &str,

@@ -23,7 +23,8 @@ pub(super) fn json() -> impl Strategy<Value = Value> {
     })
 }
 
-/// A valid resource with up to three values replaced. Unlike any JSON, it gets deep into a parser.
+/// Generates a valid resource with up to three values replaced. Unlike arbitrary JSON, this reaches
+/// deep into a parser.
 pub(super) fn damaged(valid: impl Strategy<Value = Value>) -> impl Strategy<Value = Value> {
     (valid, vec((any::<Index>(), json()), 1..4)).prop_map(|(mut resource, changes)| {
         for (place, value) in changes {

@@ -32,7 +32,7 @@ enum Io {
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-/// One place in the count of open connections.
+/// A guard that counts one open connection until it is dropped.
 struct Counted(Arc<AtomicUsize>);
 
 impl Counted {
@@ -48,7 +48,7 @@ impl Drop for Counted {
     }
 }
 
-/// Where an origin points.
+/// The parsed origin of a BMC.
 pub(super) struct Endpoint<'a> {
     /// Whether TLS is spoken.
     pub(super) tls: bool,
@@ -61,7 +61,8 @@ pub(super) struct Endpoint<'a> {
 }
 
 impl<'a> Endpoint<'a> {
-    /// Takes an origin apart; `driver_info` was checked, so odd ones only end in a host that nobody knows.
+    /// Parses the origin of `target`. `driver_info` was already validated, so a malformed origin at
+    /// worst gives a host that does not resolve.
     pub(super) fn of(target: &'a RedfishTarget) -> Self {
         let (scheme, authority) = target
             .origin
@@ -91,7 +92,7 @@ impl<'a> Endpoint<'a> {
     }
 }
 
-/// What a connection is made with.
+/// The shared state and settings for opening a connection.
 pub(super) struct Connector<'a> {
     pub(super) tls: &'a TlsConfigs,
     pub(super) tickets: &'a Arc<TicketSlot>,
@@ -100,7 +101,7 @@ pub(super) struct Connector<'a> {
 }
 
 impl Connector<'_> {
-    /// Connects and shakes hands. Second value: how the handshake went, `None` without TLS.
+    /// Connects and does the TLS handshake. Also returns the kind of handshake, `None` without TLS.
     pub(super) async fn connect(
         &self,
         target: &RedfishTarget,
@@ -159,7 +160,7 @@ impl Connector<'_> {
     }
 }
 
-/// Connects to the first address that answers.
+/// Connects to the first address of the host that accepts the connection.
 async fn connect_tcp(endpoint: &Endpoint<'_>) -> Result<TcpStream, ConnectError> {
     if let Ok(address) = endpoint.host.parse::<IpAddr>() {
         return TcpStream::connect(SocketAddr::new(address, endpoint.port))
@@ -181,7 +182,7 @@ async fn connect_tcp(endpoint: &Endpoint<'_>) -> Result<TcpStream, ConnectError>
     Err(last)
 }
 
-/// `EMFILE` and `ENFILE` are our trouble, not the BMC's.
+/// Converts a connect error. `EMFILE` and `ENFILE` are failures of this conductor, not of the BMC.
 fn tcp_error(error: &io::Error) -> ConnectError {
     const ENFILE: i32 = 23;
     const EMFILE: i32 = 24;
@@ -192,8 +193,9 @@ fn tcp_error(error: &io::Error) -> ConnectError {
 }
 
 impl Stream {
-    /// Whether the connection can carry a request: open, and nothing unasked-for has arrived. Costs no system call while
-    /// the socket is quiet. TLS housekeeping (tickets) that has arrived is taken in.
+    /// Whether the connection can carry a request: it is open, and no unsolicited data has arrived.
+    /// Needs no system call while the socket is idle. Pending TLS messages, such as tickets, are
+    /// processed.
     pub(super) fn is_usable(&mut self) -> bool {
         let mut byte = [0_u8; 1];
         let mut buffer = ReadBuf::new(&mut byte);
@@ -210,8 +212,9 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<()>> {
         match &mut self.io {
             Io::Plain(tcp) => Pin::new(tcp).poll_read(cx, buffer),
-            // Simple servers end a connection without a word of TLS. Python's `ssl` and curl take that for the end too; whether an
-            // answer was whole shows by its length or its JSON.
+            // Simple servers close a connection without a TLS `close_notify`. Python's `ssl` and
+            // curl also treat that as a normal end; a truncated response is still detected by its
+            // length or its JSON.
             Io::Tls(tls) => match Pin::new(tls.as_mut()).poll_read(cx, buffer) {
                 Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
                     Poll::Ready(Ok(()))

@@ -1,8 +1,8 @@
-//! Finding the system to manage, and reading it. Sources: DSP0266 §Service root; DSP2046 ComputerSystem; the only-member
-//! rule and its text are sushy's.
+//! Finds the system to manage, and reads it. Sources: DSP0266 §Service root; DSP2046
+//! ComputerSystem. The rule that the only member is the default, and its error text, are sushy's.
 //!
-//! A read in steady state is one GET whose answer is looked at for two fields. The first read of a BMC takes the whole
-//! resource in, so that a later command needs no read before it.
+//! A read in steady state is one GET, of which only two fields are parsed. The first read of a BMC
+//! parses the whole resource, so that a later command needs no read before it.
 
 use super::answer::{self, ResetAction};
 use super::conversation::Conversation;
@@ -14,7 +14,7 @@ use hyper::{HeaderMap, Method, StatusCode, Uri};
 use serde_json::Value;
 use tokio::time::Instant;
 
-/// Systems named in a message; enough to pick the right one.
+/// Maximum systems listed in an error message; enough to pick the right one.
 const SHOWN_MAX: usize = 8;
 
 impl Conversation<'_> {
@@ -33,7 +33,8 @@ impl Conversation<'_> {
         Ok((self.settled(reading), health))
     }
 
-    /// Right after a restart was taken the machine still says "on" of the time before it.
+    /// Reports "on" as "powering on" for a while after an accepted restart, because the BMC still
+    /// shows the state from before the restart.
     fn settled(&mut self, reading: PowerReading) -> PowerReading {
         let restarting = self
             .link
@@ -48,16 +49,17 @@ impl Conversation<'_> {
         }
     }
 
-    /// The whole system; learns who made it and how it is reset.
+    /// Reads the whole system, and caches its vendor and reset action.
     pub(super) async fn read_system(&mut self) -> Result<Value, BmcError> {
         self.read_versioned_system().await.map(|(system, _)| system)
     }
 
-    /// The same, and the headers that it came with.
+    /// Like `read_system`, but also returns the response headers.
     pub(super) async fn read_versioned_system(&mut self) -> Result<(Value, HeaderMap), BmcError> {
         let HttpAnswer { body, headers, .. } = self.get_system().await?;
         let system = answer::resource(&body).map_err(|reason| self.garbled(&reason))?;
-        // Who built the machine is asked only where its BMC did not say who built that.
+        // The manufacturer of the machine is used only if the service root did not identify the
+        // vendor of the BMC.
         if self.link.vendor.is_generic()
             && let Some(maker) = answer::text(&system, "Manufacturer")
             && let Some(vendor) = Vendor::for_maker(&maker)
@@ -70,7 +72,8 @@ impl Conversation<'_> {
         Ok((system, headers))
     }
 
-    /// The reset action, with its allowed values wherever they are.
+    /// Returns the reset action. If its allowed values are in an ActionInfo resource, reads that
+    /// too.
     pub(super) async fn reset_action(&mut self) -> Result<ResetAction, BmcError> {
         if self.link.reset.is_none() {
             self.read_system().await?;
@@ -95,13 +98,15 @@ impl Conversation<'_> {
             {
                 action.allowed = answer::action_info(&info);
             }
-            // Asked once, also where it names nothing.
+            // Cache the action, so that the ActionInfo is read only once even if it lists no
+            // values.
             self.link.reset = Some(Box::new(action.clone()));
         }
         Ok(action)
     }
 
-    /// GETs the system. A path that has vanished is looked for once more: firmware updates rename resources.
+    /// GETs the system. If a cached path returns 404, the system is looked up once more, because
+    /// firmware updates rename resources.
     async fn get_system(&mut self) -> Result<HttpAnswer, BmcError> {
         let known = self.link.system.is_some();
         for last in [!known, true] {
@@ -124,7 +129,8 @@ impl Conversation<'_> {
         Err(self.garbled("the system moves about"))
     }
 
-    /// Where the system is: as configured, as remembered, or the only member of `Systems`.
+    /// Returns the path of the system: the cached one, the configured one, or the only member of
+    /// `Systems`.
     pub(super) async fn system_path(&mut self) -> Result<Uri, BmcError> {
         if let Some(path) = &self.link.system {
             return Ok(path.clone());
@@ -161,7 +167,7 @@ impl Conversation<'_> {
 
     /// The `Systems` collection.
     async fn systems_path(&mut self) -> Result<Uri, BmcError> {
-        // Logging in reads the root on its way, where that is open.
+        // A login also reads the service root, if that is public, and caches the path.
         self.credentials().await?;
         if self.link.systems.is_none() {
             let root = self.root_path()?;
@@ -184,7 +190,7 @@ impl Conversation<'_> {
             .ok_or_else(|| self.garbled("the service root names no Systems"))
     }
 
-    /// Takes from the service root what later calls need.
+    /// Caches the links and the vendor from the service root.
     pub(super) fn learn_root(&mut self, root: &Value) {
         self.link.sessions = answer::link_at(root, "/Links/Sessions");
         self.link.systems = answer::link_at(root, "/Systems");
@@ -206,8 +212,9 @@ impl Conversation<'_> {
             .ok_or_else(|| self.misconfigured("redfish_address has an unusable path"))
     }
 
-    /// The managers of a system, its own first. Huawei's 1288H names them in another place (sushy release note
-    /// retry-on-missing-managedby). Where the system names none, the only one of the BMC is meant.
+    /// Returns the managers of a system, its own first. Huawei's 1288H lists them under another key
+    /// (sushy release note retry-on-missing-managedby). If the system lists none, returns the BMC's
+    /// manager if it has exactly one.
     pub(super) async fn managers(&mut self, system: &Value) -> Result<Vec<Uri>, BmcError> {
         for pointer in ["/Links/ManagedBy", "/Links/Managers"] {
             let found = links(system, pointer);
@@ -224,11 +231,12 @@ impl Conversation<'_> {
         Ok(members.filter(|all| all.len() == 1).unwrap_or_default())
     }
 
-    /// Who the BMC is: maker and model of the system, firmware of its first manager.
+    /// Reads the manufacturer and model of the system, and the firmware version of its first
+    /// manager.
     pub(super) async fn identify(&mut self) -> Result<BmcIdentity, BmcError> {
         let system = self.read_system().await?;
         let manager = match self.managers(&system).await?.first() {
-            // It can be told without its firmware.
+            // The firmware version is optional, so a manager that fails to load is ignored.
             Some(manager) => match self.resource(manager).await {
                 Err(BmcError::Garbled { .. }) => None,
                 told => told?,

@@ -1,10 +1,13 @@
-//! TLS towards BMCs: which certificates are accepted, how sessions are resumed, and what a failed handshake means.
+//! TLS to BMCs: certificate verification, session resumption, and error messages for failed
+//! handshakes.
 //!
-//! One client configuration per verify mode is shared by all BMCs; each BMC has its own [`TicketSlot`], so a reconnect
-//! resumes whatever the address and port are, and forgetting a BMC forgets its ticket.
+//! All BMCs with the same verify mode share one client configuration. Each BMC has its own
+//! [`TicketSlot`], so resumption does not depend on address and port, and dropping a BMC's state
+//! drops its ticket.
 //!
-//! CA files are read again as they age. Only changed ones make a new configuration, and with it every ticket of the old one
-//! is void (rustls compares the verifiers), so that a CA that was removed vouches for nobody any more.
+//! CA files are reloaded periodically. A new configuration is built only if they changed. That
+//! invalidates all tickets of the old configuration (rustls compares the verifiers), so a removed
+//! CA is no longer trusted through resumed sessions.
 
 use super::ConnectError;
 use baton_config::tls::{AnyCertificate, SYSTEM_BUNDLES};
@@ -29,14 +32,14 @@ use tokio::time::Instant;
 
 /// Most client configurations that are kept; fleets have one CA, or one per vendor.
 const CONFIGS_MAX: usize = 64;
-/// How long CA files are believed without a look at them. A CA that was removed is trusted by connections made within this time;
-/// a system's whole bundle is read in a millisecond.
+/// How long loaded CA files are used before they are reloaded. A removed CA stays trusted for
+/// connections made within this time. Reading a system's whole bundle takes a millisecond.
 const CA_BELIEVED_FOR: Duration = Duration::from_secs(10);
 /// Most files of a CA directory that are read. `/etc/ssl/certs` has about 300.
 const CA_FILES_MAX: usize = 4096;
 /// Largest CA file that is read; Mozilla's whole bundle has 0.25 MiB.
 const CA_FILE_BYTES_MAX: u64 = 4 << 20;
-/// What to do about a BMC that is too old for the TLS that exists today.
+/// The advice in the error for a BMC that supports only obsolete TLS.
 const TOO_OLD: &str = "the BMC seems to support only TLS 1.0 or 1.1, or RSA key exchange, which baton does not \
     support; update its firmware, or enable TLS 1.2 with ECDHE";
 
@@ -44,12 +47,12 @@ const TOO_OLD: &str = "the BMC seems to support only TLS 1.0 or 1.1, or RSA key 
 pub(super) struct TlsConfigs {
     /// `[redfish]verify_ca`: what `redfish_verify_ca: true` means here.
     default_ca: Option<Box<str>>,
-    /// `[redfish]tls_minimum_version`, for nodes that do not say.
+    /// `[redfish]tls_minimum_version`, for nodes that do not set one.
     default_minimum: TlsMinimum,
     made: Mutex<HashMap<Mode, Made>>,
 }
 
-/// What a node wants to be checked.
+/// The verify mode of a node: its CA setting and minimum TLS version.
 type Mode = (VerifyCa, TlsMinimum);
 
 struct Made {
@@ -61,7 +64,8 @@ struct Made {
 
 type Certificates = Arc<[CertificateDer<'static>]>;
 
-/// The CAs that a configuration trusts; `None` accepts any certificate (`redfish_verify_ca: false`).
+/// The CAs that a configuration trusts; `None` accepts any certificate
+/// (`redfish_verify_ca: false`).
 type Trust = Option<Certificates>;
 
 impl TlsConfigs {
@@ -73,7 +77,8 @@ impl TlsConfigs {
         }
     }
 
-    /// The configuration for a verify mode. The error says which file or directory is of no use.
+    /// Returns the configuration for a verify mode. The error names the file or directory that
+    /// cannot be used.
     pub(super) async fn get(
         &self,
         verify: &VerifyCa,
@@ -85,7 +90,8 @@ impl TlsConfigs {
             if made.looked.is_some_and(is_fresh) {
                 return Ok(Arc::clone(&made.config));
             }
-            // This caller looks; the others go on with what there is.
+            // This caller reloads the files; other callers keep using the cached configuration
+            // meanwhile.
             made.looked = Some(Instant::now());
         }
         let trust = match self.trust(verify).await {
@@ -96,7 +102,8 @@ impl TlsConfigs {
             }
         };
         let mut all = self.lock();
-        // The same certificates keep their configuration: all must share one, or their tickets would not fit.
+        // Keep the configuration if the certificates are unchanged, because tickets are valid only
+        // for the configuration that created them.
         if let Some(made) = all.get(&mode).filter(|made| made.trust == trust) {
             return Ok(Arc::clone(&made.config));
         }
@@ -114,7 +121,8 @@ impl TlsConfigs {
         Ok(config)
     }
 
-    /// Has the CA files looked at again before the next connection, so that one that was mended counts at once.
+    /// Forces a reload of the CA files before the next connection, so that a corrected file takes
+    /// effect at once.
     pub(super) fn doubt(&self, verify: &VerifyCa, minimum: Option<TlsMinimum>) {
         if let Some(made) = self.lock().get_mut(&self.mode(verify, minimum)) {
             made.looked = None;
@@ -177,8 +185,8 @@ async fn load_system() -> Result<Vec<CertificateDer<'static>>, String> {
     Err("this system has no CA certificates; install the package ca-certificates, or name the CA in redfish_verify_ca".into())
 }
 
-/// The certificates of a CA file, or of every file in a CA directory. Any API user may name any path, so the error is the same
-/// whatever is there: it must not tell which files exist.
+/// Loads the certificates of a CA file, or of every file in a CA directory. Any API user can set
+/// any path, so the error is always the same: it must not reveal which files exist.
 async fn load_path(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let found = match load_any(path).await {
         Ok(found) => found,
@@ -212,7 +220,8 @@ async fn load_any(path: &str) -> io::Result<Vec<CertificateDer<'static>>> {
             certificates.extend(found);
         }
     }
-    // The order of a directory says nothing, and a changed one would look like changed files.
+    // Sorted, because the order of a directory listing is arbitrary, and a different order would
+    // look like changed files.
     certificates.sort_unstable_by(|a, b| a.as_ref().cmp(b.as_ref()));
     Ok(certificates)
 }
@@ -231,8 +240,9 @@ async fn load_file(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
 
 /// Accepts a chain to a configured CA, or exactly a configured certificate.
 ///
-/// BMCs mostly carry a self-signed certificate, made by tools that mark it as a CA and put no address into it. Operators
-/// name that very certificate in `redfish_verify_ca`; equality to the byte says more than any name in it.
+/// Most BMCs have a self-signed certificate that is marked as a CA and contains no address.
+/// Operators put that certificate itself into `redfish_verify_ca`; a byte-for-byte match is
+/// stronger than a check of the name.
 #[derive(Debug)]
 struct CaCheck {
     chain: Arc<WebPkiServerVerifier>,
@@ -278,8 +288,8 @@ impl ServerCertVerifier for CaCheck {
     }
 }
 
-/// What one BMC's last TLS session left behind: one ticket or session, the newest. Server names are ignored, because a
-/// slot belongs to one BMC.
+/// The newest TLS ticket or session of one BMC. Server names are ignored, because a slot belongs to
+/// one BMC.
 #[derive(Default)]
 pub(super) struct TicketSlot(Mutex<Tickets>);
 
@@ -332,7 +342,7 @@ impl ClientSessionStore for TicketSlot {
     }
 }
 
-/// What a failed handshake means to the operator of that BMC.
+/// Converts a failed handshake into an error with advice for the operator.
 pub(super) fn explain(error: &io::Error, target: &RedfishTarget) -> ConnectError {
     let Some(tls) = error
         .get_ref()
@@ -346,7 +356,8 @@ pub(super) fn explain(error: &io::Error, target: &RedfishTarget) -> ConnectError
         VerifyCa::Path(path) => path.to_string(),
         VerifyCa::Roots | VerifyCa::Off => "the configured CAs".to_owned(),
     };
-    // The enums of rustls grow; what is not singled out is shown in rustls' words.
+    // The enums of rustls are non-exhaustive; errors that are not handled here keep the message of
+    // rustls.
     let reason = if let rustls::Error::InvalidCertificate(certificate) = tls {
         explain_certificate(certificate, &against)
     } else if let rustls::Error::AlertReceived(
@@ -367,7 +378,7 @@ pub(super) fn explain(error: &io::Error, target: &RedfishTarget) -> ConnectError
     ConnectError::Tls(reason)
 }
 
-/// What is wrong with a certificate and which key to change.
+/// Describes a certificate error, and names the `driver_info` key to change.
 fn explain_certificate(error: &CertificateError, against: &str) -> String {
     if *error == CertificateError::UnknownIssuer {
         format!(

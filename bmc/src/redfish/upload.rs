@@ -1,5 +1,6 @@
-//! Firmware for BMCs that cannot fetch it. An upload takes minutes, so it is no call: it looks like a task of the BMC, and moves on
-//! when that is polled. Only its end is a command (ADR 33).
+//! Uploads firmware to BMCs that cannot download it. An upload takes minutes, so it is not a single
+//! call. It is presented as a task of the BMC, and is started and checked by polling that task.
+//! Only its completion is a command (ADR 33).
 
 use super::RedfishClient;
 use super::answer;
@@ -15,7 +16,8 @@ use std::io;
 use std::sync::Arc;
 
 impl RedfishClient {
-    /// Says, once, how the firmware that this conductor serves at an address is read. The body knows its size.
+    /// Sets the function that opens the firmware file that this conductor serves at an address.
+    /// Only the first call has an effect. The returned body must report its exact size.
     pub fn set_firmware<F, B>(&self, open: impl Fn(Box<str>) -> F + Send + Sync + 'static)
     where
         F: Future<Output = Result<B, String>> + Send + 'static,
@@ -29,7 +31,8 @@ impl RedfishClient {
     }
 }
 
-/// Where an update service takes uploads, if it cannot fetch files with this protocol.
+/// Returns the upload path of an update service if the service cannot download files with this
+/// protocol.
 pub(super) fn needed(service: &Value, protocol: &str) -> Option<Uri> {
     let action = &service["Actions"]["#UpdateService.SimpleUpdate"];
     let protocols = action["TransferProtocol@Redfish.AllowableValues"].as_array();
@@ -57,7 +60,8 @@ impl Conversation<'_> {
         system: &Value,
         targets: Option<&[Box<str>]>,
     ) -> Result<Value, BmcError> {
-        // OpenBMC wants its manager named. For others, an empty list means whatever the file is for.
+        // OpenBMC requires its manager as the target. For other BMCs, an empty list means all
+        // components that the file applies to.
         let managers = self.managers(system).await?;
         let paths = managers.iter().map(Uri::path);
         let usual: Vec<Box<str>> = paths
@@ -69,7 +73,7 @@ impl Conversation<'_> {
         )
     }
 
-    /// Notes what the job with this number uploads; the name of its task.
+    /// Stores the upload of the job with this number, and returns the name of its task.
     pub(super) fn plan_upload(&mut self, number: u64, form: Form) -> Box<str> {
         let task: Box<str> = format!("{}{number}", Receipt::UPLOAD).into();
         self.link.upload = Some(Box::new(Upload {
@@ -80,7 +84,7 @@ impl Conversation<'_> {
         task
     }
 
-    /// How far an upload is. It begins here, when it has a place.
+    /// Returns the state of an upload, and starts the upload if a permit is free.
     pub(super) async fn read_upload(&mut self, name: &str) -> Result<Task, BmcError> {
         let Some(upload) = self
             .link
@@ -160,7 +164,8 @@ impl Conversation<'_> {
         Ok(task(TaskState::Running, "Uploading, 0 %"))
     }
 
-    /// Sends the last bytes. `None` if the upload had ended without them.
+    /// Sends the held-back last bytes and returns the response. Returns `None` if the upload has
+    /// already ended without them.
     pub(super) async fn finish_upload(
         &mut self,
         name: &str,

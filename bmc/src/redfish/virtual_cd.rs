@@ -1,5 +1,6 @@
-//! Booting from the virtual CD drive where the standard's `Cd` is the drive in the machine: such a BMC names the virtual one among
-//! the attributes of its manager. Which BMCs these are, and the attributes, are in their vendor's file.
+//! Boots from the virtual CD drive on BMCs where the standard target `Cd` means the physical drive.
+//! Such a BMC selects the virtual drive through attributes of its manager. The vendor file defines
+//! which BMCs these are, and the attributes.
 
 use super::answer;
 use super::conversation::Conversation;
@@ -9,7 +10,7 @@ use baton_model::machine::BmcError;
 use hyper::{StatusCode, Uri};
 use serde_json::{Map, Value, json};
 
-/// Most sets of attributes that are looked at. iDRACs have three.
+/// Most attribute resources that are read. iDRACs have three.
 const SETS_MAX: usize = 4;
 
 /// The attributes that name the first boot device.
@@ -20,7 +21,8 @@ pub(super) struct FirstDevice {
 }
 
 impl FirstDevice {
-    /// Whether the machine is to boot from the virtual drive, and if so, from now on or once.
+    /// Returns `None` unless the virtual drive is the first boot device; otherwise whether that
+    /// applies to all boots or only the next.
     pub(super) fn is_persistent(&self) -> Option<bool> {
         let text = |key: &str| self.attributes.get(key).and_then(Value::as_str);
         let [device, word] = &self.names.device;
@@ -31,7 +33,8 @@ impl FirstDevice {
 }
 
 impl Conversation<'_> {
-    /// The attributes that name the first boot device; `None` where the standard's way leads to the virtual drive.
+    /// Reads the attributes that select the first boot device; `None` if the standard target `Cd`
+    /// selects the virtual drive.
     pub(super) async fn first_device(
         &mut self,
         system: &Value,
@@ -72,7 +75,8 @@ impl Conversation<'_> {
         Ok(None)
     }
 
-    /// Has the machine boot from the virtual drive. False if the BMC only shows the attributes, and has nothing there to change.
+    /// Makes the virtual drive the first boot device. Returns `false` if the BMC shows the
+    /// attributes but responds to the change with 404.
     pub(super) async fn boot_virtual_cd(
         &mut self,
         first: FirstDevice,

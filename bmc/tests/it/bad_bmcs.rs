@@ -1,4 +1,5 @@
-//! Every row of the first table of `docs/reference/bad-bmcs.md`: the BMC is played, and its words are those that the table promises.
+//! Simulates each row of the first table of `docs/reference/bad-bmcs.md`, and checks that the error
+//! has the text that the table gives.
 
 use crate::ipmi_sim::client;
 use baton_bmc::ipmi::IpmiClient;
@@ -17,11 +18,11 @@ use std::time::Duration;
 use uuid::Uuid;
 
 const BUDGET: Duration = Duration::from_secs(20);
-/// Enough for several sends, and all that a silent BMC costs here.
+/// The budget for a BMC that does not respond: enough for several sends.
 const SHORT: Duration = Duration::from_millis(1200);
 const TABLE: &str = include_str!("../../../docs/reference/bad-bmcs.md");
 
-/// What is wrong in a row: with the BMC, or with what the node knows of it.
+/// The problem in a row: a fault of the BMC, or wrong `driver_info`.
 enum Wrong {
     Bmc(Fault),
     Password,
@@ -29,7 +30,7 @@ enum Wrong {
     Address,
 }
 
-/// The rows by their first cell.
+/// Returns the problem for the first cell of a row.
 fn wrong(case: &str) -> Wrong {
     match case {
         "wrong or rotated credentials" => Wrong::Password,
@@ -53,7 +54,7 @@ fn wrong(case: &str) -> Wrong {
     }
 }
 
-/// Case, protocol and words of each row of the first table.
+/// Returns the case, protocol and expected error text of each row of the first table.
 fn rows() -> Vec<(&'static str, &'static str, &'static str)> {
     let table = TABLE.split("\n## ").nth(1).expect("the first section");
     let rows = table.lines().filter(|line| line.starts_with("| ")).skip(1);
@@ -94,7 +95,7 @@ impl Bench {
         }
     }
 
-    /// What a read says under these circumstances.
+    /// Returns the error of a power read with this problem.
     async fn read(&self, protocol: &str, wrong: &Wrong) -> BmcError {
         let budget = match wrong {
             Wrong::Bmc(Fault::Silent | Fault::Garbage { .. }) | Wrong::Address => SHORT,

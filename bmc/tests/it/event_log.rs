@@ -4,7 +4,7 @@ use crate::ipmi_sim::{BUDGET, Sim, client, send};
 use crate::sensors::ipmitool;
 use baton_model::machine::{Answer, BmcCommand, BmcError, Call, Health, LogPart, LogSource};
 
-/// What all calls from this source on tell together.
+/// Reads the log from `from` to its end, and merges the parts.
 pub(crate) async fn walk(
     from: LogSource,
     ask: impl AsyncFn(Call) -> Result<Answer, BmcError>,
@@ -88,11 +88,11 @@ async fn the_end_of_a_long_log_is_read_and_the_log_is_cleared() {
     );
     assert_eq!(walk(watch.clone(), &ask).await, LogPart::default());
 
-    // A slow BMC has the whole time of a call for each entry.
+    // Each call reads one entry, so a slow BMC has the whole budget for it.
     let told = ask(Call::ReadLog(Box::new(LogSource::Record(0)))).await;
     assert!(matches!(told, Ok(Answer::LogPart(part)) if part.entries.len() == 1));
 
-    // Without the record at which the newest ones would begin.
+    // Delete the record at which the newest entries are estimated to begin.
     let delete = BmcCommand::SendRaw("0x0a 0x46 0 0 171 0".into());
     send(&client, &target, delete).await.expect("deleted");
     let read = walk(watch.clone(), &ask).await;

@@ -1,5 +1,5 @@
-//! The IPMI client against our own simulator, for what `ipmi_sim` cannot do: cipher suite 17, faults, and many BMCs at
-//! once.
+//! The IPMI client against our own simulator, for what `ipmi_sim` cannot do: cipher suite 17,
+//! faults, and many BMCs at once.
 
 use crate::ipmi_sim::{client, send};
 use baton_bmc::ipmi::IpmiClient;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Budget of one call. Everything is local; the rest is for a machine that runs other tests too.
+/// Budget of one call. Everything is local; the margin is for a host that also runs other tests.
 const BUDGET: Duration = Duration::from_secs(10);
 /// Budget of a call that must fail.
 const SHORT: Duration = Duration::from_millis(900);
@@ -79,7 +79,7 @@ async fn both_suites_read_and_act() {
             .unwrap_err();
         assert!(matches!(error, BmcError::Unsupported { .. }), "{error}");
     }
-    // One target after the other on one BMC: each left politely, so the BMC holds one session.
+    // Each change of target closed the previous session, so the BMC holds only one.
     assert_eq!(client.stats().warm_sessions, 1);
     client.close(BUDGET).await;
     let totals = farm.totals();
@@ -144,7 +144,7 @@ async fn faults_have_their_errors() {
             1 => assert!(matches!(&error, BmcError::Busy { .. }), "{error}"),
             _ => {
                 assert!(matches!(&error, BmcError::Silent { .. }), "{error}");
-                // Its timers are coarse, but it does not give up before it has to.
+                // The client's timers are coarse, but it does not give up early.
                 assert!(began.elapsed() >= SHORT.mul_f64(0.9));
             }
         }
@@ -202,7 +202,8 @@ async fn whoever_ended_the_session_has_fenced_the_late_command() {
 async fn strangers_are_not_listened_to() {
     let farm = farm(1).await;
     let (client, target) = (client(), target_of(&farm, 0, None));
-    // A stand-in for the BMC learns where the client listens and answers nonsense; another socket answers for it.
+    // A fake BMC learns the client's address and responds with garbage; a second socket sends a
+    // spoofed response.
     let stand_in = UdpSocket::bind("127.0.0.1:0").unwrap();
     let spoofer = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut fake = (*target).clone();
@@ -294,7 +295,7 @@ async fn boot_devices_are_set_and_read_back() {
     farm.stop().await;
 }
 
-/// Bytes go out as they are, and restarts of the BMC are two of them.
+/// Raw commands are sent unchanged. The two kinds of BMC reset are raw commands too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_commands_and_restarts_of_the_bmc_are_sent_and_judged() {
     let farm = farm(1).await;

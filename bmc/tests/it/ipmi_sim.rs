@@ -1,5 +1,5 @@
-//! The IPMI client against `ipmi_sim` of OpenIPMI, a BMC that we did not write. It speaks cipher suite 3 and refuses
-//! 17, so the search for a suite is exercised as well.
+//! The IPMI client against `ipmi_sim` of OpenIPMI, a BMC that we did not write. It speaks cipher
+//! suite 3 and refuses 17, so the search for a suite is exercised as well.
 
 use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
 use baton_model::driver::ipmi::{Bridge, CipherSuite, Hop, IpmiProtocol, IpmiTarget, Privilege};
@@ -25,12 +25,12 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// Budget of one call. Everything is local; the rest is for a machine that runs other tests too.
+/// Budget of one call. Everything is local; the margin is for a host that also runs other tests.
 pub(crate) const BUDGET: Duration = Duration::from_secs(10);
-/// Until when a condition must hold.
+/// Timeout for waiting on a condition.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Chance for tests: different on every draw, which is all they need.
+/// Entropy for tests: every value is different, which is all they need.
 struct Counting(AtomicU64);
 
 impl Entropy for Counting {
@@ -51,7 +51,7 @@ pub(crate) struct Sim {
     child: Child,
     dir: TempDir,
     port: u16,
-    /// Where it reads what its machine prints.
+    /// The socket from which `ipmi_sim` reads the serial output of its machine.
     console: TcpListener,
 }
 
@@ -63,8 +63,8 @@ impl Drop for Sim {
     }
 }
 
-/// Called as `<script> 0x20 get power`, `… set power 0`, `… set reset 1` and so on; keeps the state in a file and a
-/// log of all calls.
+/// Called as `<script> 0x20 get power`, `… set power 0`, `… set reset 1` and so on; keeps the state
+/// in a file and a log of all calls.
 fn control_script(dir: &Path) -> String {
     let dir = dir.display();
     format!(
@@ -85,7 +85,7 @@ impl Sim {
         Self::with("").await
     }
 
-    /// With further commands for its BMC.
+    /// Starts `ipmi_sim` with additional emulator commands.
     pub(crate) async fn with(commands: &str) -> Self {
         let dir = TempDir::new().unwrap();
         let port = UdpSocket::bind("127.0.0.1:0")
@@ -340,7 +340,8 @@ async fn a_successor_ends_the_session_of_its_predecessor() {
         new.close_session_by_id(&target, ids.bmc, BUDGET).await,
         Ok(true)
     );
-    // The old owner's next command goes unheard in its session, and it opens a new one.
+    // The BMC ignores the previous owner's next request in the closed session, so that client opens
+    // a new one.
     assert_eq!(old.power_state(&target, BUDGET).await, Ok(PowerReading::On));
     assert_ne!(old.session_ids(&target), Some(ids));
 }
@@ -392,7 +393,7 @@ async fn a_dead_bmc_costs_its_budget() {
     assert!(text.contains("power status"), "{text}");
 }
 
-/// Only reads, as during a boot; tells what it gets.
+/// A terminal that types nothing, as during a boot, and forwards its events to a channel.
 struct Reader(mpsc::UnboundedSender<String>);
 
 impl Terminal for Reader {
@@ -438,7 +439,8 @@ async fn the_console_stays_with_its_first_reader_who_gets_all_in_order() {
     assert_eq!(got, printed);
 }
 
-/// `ipmi_sim` hands the device to its machine. It never marks its flags as valid, so reading them back tells nothing.
+/// `ipmi_sim` passes the boot device to its machine. It never marks its boot flags as valid, so
+/// reading them back gives the default state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn boot_devices_reach_the_machine() {
     let sim = Sim::start().await;
@@ -492,7 +494,7 @@ async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
             .power_action_in_session(target, action, session, budget)
             .await
     };
-    // The satellites of ipmi_sim pass nothing on.
+    // The satellite controllers of `ipmi_sim` do not forward requests.
     for (target, words) in [
         (behind(None, 0x86), "no controller"),
         (behind(Some(0x82), 0x84), "not passed on"),

@@ -1,5 +1,6 @@
-//! Integration tests of the BMC clients: against our simulator, against hostile servers in this process, and against other
-//! people's simulators. A program that is missing is a failure that names its package, not a skip.
+//! Integration tests of the BMC clients: against our simulator, against misbehaving servers in this
+//! process, and against third-party simulators. If a program is missing, the test fails and names
+//! its package; it is not skipped.
 
 #![expect(
     clippy::unwrap_used,

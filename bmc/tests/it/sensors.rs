@@ -1,4 +1,5 @@
-//! Sensors over IPMI: the client and `ipmitool` read the same from `ipmi_sim`, and from our simulator.
+//! Sensors over IPMI: the client and `ipmitool` read the same from `ipmi_sim`, and from our
+//! simulator.
 
 use crate::ipmi_sim::{BUDGET, Sim, client, send};
 use baton_bmc_sim::fault::Part;
@@ -13,7 +14,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use tokio::process::Command;
 
-/// All sensors that say something.
+/// Reads all sensors, and returns those that have a value or a health.
 pub(crate) async fn walk(ask: impl AsyncFn(Call) -> Result<Answer, BmcError>) -> Vec<Sensor> {
     let (mut sources, mut sensors) = (VecDeque::from([SensorSource::All]), Vec::new());
     while let Some(source) = sources.pop_front() {
@@ -49,7 +50,7 @@ pub(crate) async fn ipmitool(target: &IpmiTarget, command: [&str; 2]) -> String 
     String::from_utf8_lossy(&said).into_owned()
 }
 
-/// The sensors, each of which `ipmitool` has confirmed.
+/// Reads the sensors, and checks each against the output of `ipmitool`.
 async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
     let (client, target) = (client(), Arc::new(target));
     let sensors = walk(async |call| client.call(&target, &call, BUDGET).await).await;
@@ -80,7 +81,8 @@ async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
     sensors
 }
 
-/// What makes `ipmi_sim` have a sensor. `formula` is bytes 21 to 30 of a full record; without it the record is a compact one.
+/// Returns the `ipmi_sim` commands that add a sensor. `formula` is bytes 21 to 30 of a full record;
+/// without it the record is a compact one.
 fn sensor(number: u8, name: &str, sensor_type: u8, formula: Option<[u8; 10]>) -> String {
     let (layout, reading_type, length) = if formula.is_some() {
         (1, 0x01, 47)

@@ -1,5 +1,5 @@
-//! A conversation with BMCs that are slow, on a clock that only the test moves: whatever they need, the answer is waited for, and
-//! nobody's account is locked.
+//! Conversations with slow BMCs, on a simulated clock. The client must wait for the response
+//! however slow it is, and must not cause failed logins that lock the account.
 
 use baton_bmc::ipmi::session::{Conversation, Io, Job, Progress, Reply};
 use baton_bmc::ipmi::wire::command::{ChassisStatus, ControlAction};
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// What the sync pool gives a BMC of which nothing is known.
+/// The budget that the sync pool gives a BMC without any history.
 const BUDGET: Duration = Duration::from_secs(15);
 
 struct World {
@@ -29,7 +29,7 @@ struct World {
     bmc: Bmc,
     now: Mono,
     rng: StdRng,
-    /// Answers on their way.
+    /// Responses in flight, with their arrival times.
     answers: Vec<(Mono, Vec<u8>)>,
 }
 
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// Sends what the conversation has put out.
+    /// Delivers a datagram of the conversation to the BMC, and queues the response.
     fn deliver(&mut self, datagram: &[u8]) {
         if datagram.is_empty() {
             return;
@@ -115,7 +115,7 @@ impl World {
                 self.now = self.now.max(at);
                 let packet = decode(&answer).unwrap();
                 let taken = self.conversation.datagram(self.now, &packet, &mut io);
-                // A late answer is dropped.
+                // A late response is dropped.
                 progress = taken.unwrap_or(Progress::Waiting(until));
             } else {
                 self.now = self.now.max(until);
@@ -129,7 +129,7 @@ impl World {
         Ok(ChassisStatus::decode(&reply).unwrap().power())
     }
 
-    /// Lets the BMC finish what it still has to do.
+    /// Advances the clock, so that the BMC finishes its queued requests.
     fn rest(&mut self, seconds: u64) {
         self.now = self.now + Duration::from_secs(seconds);
     }
@@ -142,8 +142,9 @@ const fn queued(for_ms: u64) -> Fault {
     }
 }
 
-/// OpenBMC needs 200 ms to check a password, and more than a second under load. It answers a second RAKP 1 with another random
-/// number, and takes the RAKP 3 that fits the first one for a wrong password.
+/// OpenBMC needs 200 ms to check a password, and more than a second under load. It responds to a
+/// second RAKP 1 with a new random number, and treats the RAKP 3 for the first number as a wrong
+/// password.
 #[test]
 fn a_slow_check_of_the_password_is_no_failed_login() {
     for for_ms in [200, 350, 600, 1500, 2500, 4000] {
@@ -151,7 +152,7 @@ fn a_slow_check_of_the_password_is_no_failed_login() {
         assert_eq!(world.read(), Ok(PowerReading::On), "{for_ms} ms");
         let refused = world.bmc.core.counters.logins_refused;
         assert_eq!(refused, 0, "{for_ms} ms");
-        // Once it is known, no login begins in vain.
+        // Once the client has measured the delay, no login is restarted.
         world.rest(120);
         let before = world.bmc.core.counters.datagrams;
         assert_eq!(world.read(), Ok(PowerReading::On), "{for_ms} ms");
@@ -176,7 +177,8 @@ fn a_bmc_that_carries_out_each_repeated_request_can_be_read() {
     }
 }
 
-/// CFh answers the repetition; the answer to the request comes when it is done.
+/// The BMC responds to the retransmission with CFh, and to the original request when it has
+/// finished.
 #[test]
 fn the_refusal_of_a_repeated_request_is_not_its_answer() {
     let refused = Fault::SlowCommands {
@@ -188,7 +190,7 @@ fn the_refusal_of_a_repeated_request_is_not_its_answer() {
     let off = Job::Control(ControlAction::PowerDown);
     assert_eq!(world.run(off).map(drop), Ok(()));
     assert_eq!(world.read(), Ok(PowerReading::Off));
-    // What must not run twice is sent under one number until its answer comes.
+    // A command that must not run twice keeps its sequence number until its response arrives.
     let on = Job::Control(ControlAction::PowerUp);
     assert_eq!(world.run(on).map(drop), Ok(()));
     let reset = Job::Control(ControlAction::HardReset);

@@ -1,4 +1,4 @@
-//! One call of the port is one or a few commands of IPMI.
+//! Translates each `Call` of the `Machines` port into one or a few IPMI commands.
 
 use super::IpmiClient;
 use super::sensors::SensorCall;
@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl IpmiClient {
-    /// Makes one call.
+    /// Makes one call, and returns within `budget`.
     ///
     /// # Errors
-    /// [`BmcError::Unsupported`] for what IPMI cannot do, [`BmcError::SessionOver`] once the session of a command is over;
-    /// else see [`BmcError`]. Never later than `budget`.
+    /// [`BmcError::Unsupported`] for operations that IPMI lacks, [`BmcError::SessionOver`] if the
+    /// BMC session of a command has ended; otherwise see [`BmcError`].
     pub async fn call(
         &self,
         target: &Arc<IpmiTarget>,
@@ -41,7 +41,8 @@ impl IpmiClient {
             Call::ReadBoot => self.boot_state(target, budget).await.map(Answer::Boot),
             Call::ReadSensors(source) => {
                 let call = SensorCall::new(self, target, budget);
-                // Boxed: every read of the power state would carry its size.
+                // Boxed, because otherwise the future of every power state read would be as large
+                // as this one.
                 Box::pin(call.read(source)).await.map(Answer::SensorPart)
             }
             Call::ReadLog(source) => {
@@ -66,11 +67,13 @@ impl IpmiClient {
                 let sent = self.send(target, command, *id, budget).await;
                 sent.map(|()| Answer::Done)
             }
-            // The node was given another kind of BMC meanwhile, so the session is none of this BMC's.
+            // The node's BMC protocol was changed in the meantime, so the session does not belong
+            // to this BMC.
             Call::Send { .. } => Err(refusal.session_over()),
             Call::EndSession(BmcSession::Ipmi(id)) => {
                 if self.session_ids(target).is_some_and(|own| own.bmc == *id) {
-                    // Left by a former actor of this very process; nobody ends the session that he asks in.
+                    // A previous actor in this process left the session, and this client still uses
+                    // it. Close it normally, because closing by id is only for other sessions.
                     self.forget(target).await;
                 } else {
                     self.close_session_by_id(target, *id, budget).await?;
@@ -84,7 +87,8 @@ impl IpmiClient {
         }
     }
 
-    /// Sends one command in the session with this BMC-side id, and in no other. What must not be repeated is sent once.
+    /// Sends one command, only in the session with this BMC-side id. Commands that are unsafe to
+    /// repeat are sent once.
     async fn send(
         &self,
         target: &Arc<IpmiTarget>,

@@ -24,18 +24,21 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// How long one command may take.
 const BUDGET: Duration = Duration::from_secs(10);
-/// Silence after which the session is checked. A BMC ends it after a minute (§6.12.15), and tells nobody of a restart.
+/// Idle time after which the session is checked. A BMC ends an idle session after a minute
+/// (§6.12.15), and does not notify clients when it restarts.
 const PROVE_EVERY: Duration = Duration::from_secs(10);
-/// Keys in one packet: what the smallest buffers hold, and 3 KB/s at a round trip of 10 ms.
+/// Maximum keys in one packet. This fits the smallest BMC buffers, and gives 3 KB/s at a round trip
+/// of 10 ms.
 const KEYS_MAX: usize = 32;
-/// Until keys are sent again. A BMC may hold its receipt back for some 100 ms, to send it with the echo.
+/// Time before unacknowledged keys are sent again. A BMC may delay its acknowledgement by some 100
+/// ms, to send it with the echo.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
-/// Sends without a receipt, after which the session counts as lost: four seconds.
+/// The session counts as lost after this many unacknowledged sends: four seconds.
 const SENDS_MAX: u32 = 8;
 
 impl IpmiClient {
-    /// Keeps the console connected to `terminal` until the future is dropped. It ends if the BMC has no serial console, or refuses
-    /// the login: more attempts could lock the user out.
+    /// Keeps the console connected to `terminal` until the future is dropped. Returns if the BMC
+    /// has no serial console or refuses the login, because more attempts could lock the user out.
     pub async fn console(&self, target: &Arc<IpmiTarget>, terminal: &dyn Terminal) {
         keep_connected(terminal, || async {
             let address = self
@@ -50,7 +53,7 @@ impl IpmiClient {
     }
 }
 
-/// What is attempted, for errors.
+/// Returns the builder for errors of the serial console.
 const fn refusal(target: &IpmiTarget) -> Refusal<'_> {
     Refusal {
         target,
@@ -113,7 +116,8 @@ impl Console {
         }
     }
 
-    /// Carries output and keys until the session is lost. One packet of keys is on its way at a time (§15.9).
+    /// Relays output and keys until the session is lost. Only one packet of keys is in flight at a
+    /// time (§15.9).
     async fn relay(&mut self, terminal: &dyn Terminal) -> Result<Infallible, BmcError> {
         let session = self.conversation.session_ids();
         let (mut keys, mut number, mut sends) = (Vec::new(), 1, 0);
@@ -131,7 +135,8 @@ impl Console {
                     self.run(Job::Identify).await?;
                     heard_at = Instant::now();
                 }
-                // An error is ICMP for an earlier packet; whether the BMC is there will show.
+                // A receive error is an ICMP error for an earlier packet. It is ignored, because
+                // the keepalive detects a dead BMC.
                 received = self.socket.recv(&mut self.datagram) => {
                     if let Some(new) = received.ok().and_then(|length| self.take(length)) {
                         terminal.printed(new);
@@ -156,7 +161,8 @@ impl Console {
             .unreachable("the session of the serial console has ended"))
     }
 
-    /// What is new in the datagram, if it is a packet of this console.
+    /// Returns the new console output in the received datagram, or `None` if it is not a packet of
+    /// this console.
     fn take(&mut self, length: usize) -> Option<&[u8]> {
         let mut last = self.last;
         let new = self.step(|conversation, now, datagram, io| {
@@ -171,7 +177,7 @@ impl Console {
         Mono(u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Makes one step of the conversation, and sends what it has to say.
+    /// Runs a closure on the conversation, and sends the datagram that it produces, if any.
     fn step<T>(
         &mut self,
         step: impl FnOnce(&mut Conversation, Mono, &[u8], &mut Io<'_>) -> T,
@@ -185,7 +191,7 @@ impl Console {
         };
         let told = step(&mut self.conversation, now, &self.datagram, &mut io);
         if !self.out.is_empty() {
-            // What is lost is said again.
+            // A failed send is treated like a lost datagram, and is retransmitted.
             drop(self.socket.try_send(&self.out));
         }
         told
@@ -207,7 +213,7 @@ impl Console {
                     let taken = packet.and_then(|packet| conversation.datagram(now, &packet, io));
                     taken.unwrap_or(Progress::Waiting(until))
                 }),
-                // An ICMP error, or silence.
+                // An ICMP error, or a timeout.
                 Ok(Err(_)) | Err(_) => {
                     self.step(|conversation, now, _, io| conversation.timer(now, io))
                 }

@@ -1,4 +1,5 @@
-//! The System Event Log. Each record names only the next one, so the id at which the newest ones begin is estimated.
+//! Reads and clears the System Event Log. Each record links only to the next one, so the id of the
+//! first of the newest records has to be estimated.
 
 use super::sensors::{SensorCall, job, or_nothing};
 use crate::ipmi::session::{Job, refusal::Refusal};
@@ -14,7 +15,7 @@ const FIRST: u16 = 0;
 const LAST: u16 = 0xFFFF;
 
 impl SensorCall<'_> {
-    /// What one source tells.
+    /// Reads one record, or reads the summary of the log and checks whether it has changed.
     pub(super) async fn read_log(&self, source: &LogSource) -> Result<LogPart, BmcError> {
         let mut part = LogPart::default();
         if let LogSource::Record(id) = *source {
@@ -23,7 +24,7 @@ impl SensorCall<'_> {
             part.next = (next != NO_RECORD).then_some(LogSource::Record(next));
             return Ok(part);
         }
-        // It has the number of entries, and the times of the last addition and deletion.
+        // The summary has the number of entries, and the times of the last addition and deletion.
         let summary = match self.ask(job(NetFn::STORAGE, GET_SUMMARY, [])).await {
             Err(BmcError::Unsupported { .. }) => return Ok(part),
             told => told?,
@@ -42,7 +43,8 @@ impl SensorCall<'_> {
         Ok(part)
     }
 
-    /// Ids usually rise in equal steps. Where they do not, the log is read from its first record.
+    /// Estimates the id of the first of the newest `LOG_ENTRIES_MAX` records. Ids usually rise in
+    /// equal increments. If the estimated record does not exist, returns `FIRST`.
     async fn start_of_newest(&self, total: u16) -> Result<u16, BmcError> {
         if total <= LOG_ENTRIES_MAX {
             return Ok(FIRST);
@@ -60,7 +62,7 @@ impl SensorCall<'_> {
         }
     }
 
-    /// A whole record, which needs no reservation, and the id of the next one.
+    /// Reads a whole record, which needs no reservation. Also returns the id of the next record.
     async fn event(&self, id: u16) -> Result<(Record, u16), BmcError> {
         let [low, high] = id.to_le_bytes();
         let reply = self

@@ -1,5 +1,5 @@
-//! Slots of a table in order of their last use, as a doubly linked list over indices: touch, remove and "oldest" cost
-//! the same however many there are.
+//! Table slots in order of their last use, as a doubly linked list over indices. `touch`, `remove`
+//! and `oldest` take constant time.
 
 /// No slot.
 const NIL: u32 = u32::MAX;

@@ -1,8 +1,8 @@
 //! `IpmiClient`: thousands of BMCs over a few shared UDP sockets.
 //!
-//! A call is begun on its caller's thread and finished by the task of its socket; no task, no socket and no timer is
-//! made per call. Calls to one BMC run one after another. What an error means for the node, and whether to try again
-//! after the budget, is the sync pool's business.
+//! A call starts on its caller's thread and is finished by the task of its socket; no task, socket
+//! or timer is created per call. Calls to one BMC run one after another. The sync pool decides what
+//! an error means for the node, and whether to retry after the budget has run out.
 
 mod calls;
 mod console;
@@ -37,19 +37,23 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Time for the polite end of one session; whoever does not answer ends it by himself within 63 s (§6.12.15).
+/// Timeout for closing one session. If the BMC does not respond, it expires the session itself
+/// within 63 s (§6.12.15).
 const CLOSE_BUDGET: Duration = Duration::from_secs(1);
-/// Sessions ended side by side at a stop: as many answers fit in a default receive buffer.
+/// Sessions closed concurrently at shutdown. This many responses fit in a default receive buffer.
 const CLOSE_AT_ONCE: usize = 128;
 
-/// How the client is laid out.
+/// Settings of the IPMI client.
 #[derive(Clone, Copy, Debug)]
 pub struct IpmiSettings {
-    /// UDP sockets per address family. Two per core keep their locks apart; each has its own receive buffer.
+    /// UDP sockets per address family. Two per core avoid lock contention; each has its own receive
+    /// buffer.
     pub sockets: usize,
-    /// Sessions kept open while idle, in all. Each is about 1.5 KiB here and one of a handful of slots at its BMC.
+    /// Maximum total number of idle sessions kept open. Each uses about 1.5 KiB here and one of the
+    /// few session slots of its BMC.
     pub warm_sessions_max: usize,
-    /// Whether BMCs are told to keep the boot device for longer than a minute, where the node does not say.
+    /// Whether to disable the one-minute timeout of the boot device at BMCs, for nodes that do not
+    /// set this themselves.
     pub keep_boot: bool,
 }
 
@@ -68,7 +72,7 @@ impl From<&IpmiSection> for IpmiSettings {
         // Every option is named, so that a new one without effect does not compile.
         let IpmiSection {
             disable_boot_timeout,
-            // The sync pool's pace: `Config::pool_settings`.
+            // Used by the sync pool: see `Config::pool_settings`.
             min_command_interval: _,
         } = section;
         Self {
@@ -78,16 +82,17 @@ impl From<&IpmiSection> for IpmiSettings {
     }
 }
 
-/// What the sockets saw since the start.
+/// Counters of all sockets since the client started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IpmiStats {
     /// Datagrams sent.
     pub sent: u64,
     /// Datagrams received.
     pub received: u64,
-    /// Dropped: not a packet, or cut short.
+    /// Datagrams dropped because they were malformed or truncated.
     pub garbage: u64,
-    /// Dropped: from a stranger, late, or with ids that fit nothing asked.
+    /// Datagrams dropped because they came from an unknown address, came late, or matched no
+    /// pending request.
     pub unexpected: u64,
     /// Dropped: a sequence number that was used before.
     pub replayed: u64,
@@ -97,7 +102,8 @@ pub struct IpmiStats {
     pub warm_sessions: u64,
 }
 
-/// The client. Dropping it ends its tasks at once; [`IpmiClient::close`] ends sessions first.
+/// The IPMI client. Dropping it ends its tasks at once; [`IpmiClient::close`] closes the sessions
+/// first.
 pub struct IpmiClient {
     v4: Vec<Arc<Shard>>,
     v6: Vec<Arc<Shard>>,
@@ -119,9 +125,10 @@ impl std::fmt::Debug for IpmiClient {
 }
 
 impl IpmiClient {
-    /// Binds the sockets and starts their tasks on the current runtime. Session ids, key exchange randoms and
-    /// initialisation vectors are drawn from generators seeded by `entropy`, which must be unpredictable outside of
-    /// simulations. Without IPv6 on this machine, IPv6 BMCs are unreachable and all else works.
+    /// Binds the sockets and starts their tasks on the current runtime. Session ids, key exchange
+    /// randoms and initialisation vectors are drawn from generators seeded by `entropy`, which must
+    /// be unpredictable outside of simulations. Without IPv6 on this machine, IPv6 BMCs are
+    /// unreachable and all else works.
     ///
     /// # Errors
     /// No IPv4 socket could be made.
@@ -170,8 +177,9 @@ impl IpmiClient {
         status.await.map(|status| status.power())
     }
 
-    /// Sends one power command and returns once the BMC accepted it. Reset, cycle and NMI are never executed twice by
-    /// repetition; if their answer is lost for good, the call ends as [`BmcError::Silent`] and the outcome is unknown.
+    /// Sends one power command and returns once the BMC has accepted it. Retransmission never
+    /// executes a reset, cycle or NMI twice; if no response arrives, the call fails with
+    /// [`BmcError::Silent`] and the outcome is unknown.
     ///
     /// # Errors
     /// See [`BmcError`]; never later than `budget`.
@@ -185,12 +193,13 @@ impl IpmiClient {
         self.run(target, job, budget).await.map(drop)
     }
 
-    /// Sends one power command in the session with this BMC-side id, and in no other: once somebody has
-    /// ended it, the command reaches nothing. This is the fence against a caller that wakes up late.
+    /// Sends one power command, only in the session with this BMC-side id. Once that session has
+    /// been closed, the command has no effect. This fences a caller that resumes after a long
+    /// pause.
     ///
     /// # Errors
-    /// [`BmcError::SessionOver`] if this client knows that the session is over; [`BmcError::Silent`] if only the BMC
-    /// knows; else see [`BmcError`].
+    /// [`BmcError::SessionOver`] if this client has already seen the session end;
+    /// [`BmcError::Silent`] if the session has ended only at the BMC; otherwise see [`BmcError`].
     pub async fn power_action_in_session(
         &self,
         target: &Arc<IpmiTarget>,
@@ -202,7 +211,7 @@ impl IpmiClient {
         self.run(target, job, budget).await.map(drop)
     }
 
-    /// Reads what the machine boots from.
+    /// Reads the boot device and boot mode of the machine.
     ///
     /// # Errors
     /// See [`BmcError`]; never later than `budget`.
@@ -214,7 +223,8 @@ impl IpmiClient {
         self.ask(target, Job::GetBoot, decode_flags, budget).await
     }
 
-    /// Sets the boot flags, and first that they are not forgotten after a minute, which BMCs that forget nothing decline.
+    /// Sets the boot flags. If configured, first disables their one-minute timeout; BMCs without
+    /// that timeout decline this, which is ignored.
     async fn boot_from(
         &self,
         target: &Arc<IpmiTarget>,
@@ -245,7 +255,7 @@ impl IpmiClient {
         self.run(target, set, rest()).await.map(drop)
     }
 
-    /// Asks who the BMC is.
+    /// Reads the identity of the BMC (Get Device ID).
     ///
     /// # Errors
     /// See [`BmcError`]; never later than `budget`.
@@ -258,8 +268,8 @@ impl IpmiClient {
         device.await.map(|device| vendor::identity(&device))
     }
 
-    /// Makes sure that a session is open and alive, and tells its ids: the BMC's id is what a successor needs to end
-    /// it with [`Self::close_session_by_id`].
+    /// Ensures that a session is open and alive, and returns its ids. The next conductor needs the
+    /// BMC-side id to close the session with [`Self::close_session_by_id`].
     ///
     /// # Errors
     /// See [`BmcError`]; never later than `budget`.
@@ -269,12 +279,12 @@ impl IpmiClient {
         budget: Duration,
     ) -> Result<SessionIds, BmcError> {
         self.run(target, Job::Open, budget).await?;
-        // Somebody else's call may have ended it since.
+        // Another call may have closed the session in the meantime.
         let over = || Refusal::new(target, Job::Open).session_over();
         self.session_ids(target).ok_or_else(over)
     }
 
-    /// The ids of the session that is open for `target` now, if there is one. Asks nobody.
+    /// Returns the ids of the session that is open for `target`, if there is one. Sends no request.
     #[must_use]
     pub fn session_ids(&self, target: &IpmiTarget) -> Option<SessionIds> {
         let ip = self.resolver.known(&target.address)?;
@@ -282,8 +292,9 @@ impl IpmiClient {
         self.shard(address)?.session_ids(address, target)
     }
 
-    /// Ends another session of the BMC by its BMC-side id, from a session of our own. Returns whether the BMC still
-    /// knew it; either way it is gone. Needs administrator rights at the BMC.
+    /// Closes another session of the BMC by its BMC-side id, from a session of our own. Returns
+    /// whether that session still existed; either way it is gone. Needs administrator rights at the
+    /// BMC.
     ///
     /// # Errors
     /// See [`BmcError`]; never later than `budget`.
@@ -300,7 +311,7 @@ impl IpmiClient {
         }
     }
 
-    /// Ends the session with this BMC, if there is one, and forgets what was learned about it.
+    /// Closes the session with this BMC, if there is one, and drops all cached state about the BMC.
     pub async fn forget(&self, target: &Arc<IpmiTarget>) {
         let Some(ip) = self.resolver.known(&target.address) else {
             return;
@@ -310,7 +321,7 @@ impl IpmiClient {
             return;
         };
         if shard.session_ids(address, target).is_some() {
-            // Whether the BMC answered matters to nobody: the session is given up in any case.
+            // The result is ignored, because the session is discarded in any case.
             drop(shard.call(address, target, Job::Close, CLOSE_BUDGET).await);
         }
         shard.forget(address);
@@ -338,7 +349,7 @@ impl IpmiClient {
         }
     }
 
-    /// What the sockets saw since the start.
+    /// Returns the counters of all sockets since the client started.
     #[must_use]
     pub fn stats(&self) -> IpmiStats {
         let mut stats = IpmiStats::default();
@@ -366,7 +377,7 @@ impl IpmiClient {
         shards.get(usize::try_from(at).ok()?)
     }
 
-    /// Runs a job whose answer says something.
+    /// Runs a job and decodes the data of its response.
     async fn ask<T>(
         &self,
         target: &Arc<IpmiTarget>,
@@ -405,7 +416,8 @@ impl IpmiClient {
             .unwrap_or_else(|| Err(stopped()))
     }
 
-    /// Where the BMC is. A name that is not known yet takes its time from the budget.
+    /// Resolves the address of the BMC. The time of an uncached DNS lookup is subtracted from
+    /// `budget`.
     async fn address(
         &self,
         target: &IpmiTarget,
@@ -449,7 +461,7 @@ fn chassis_action(target: &IpmiTarget, action: PowerAction) -> Result<ControlAct
     }
 }
 
-/// A generator of its own for every socket, so that sockets do not contend for one.
+/// Creates a random generator. Each socket has its own, so that sockets do not contend for one.
 fn generator(entropy: &dyn Entropy) -> StdRng {
     let mut seed = [0; 32];
     for chunk in seed.chunks_exact_mut(8) {

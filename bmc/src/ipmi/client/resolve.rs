@@ -1,4 +1,4 @@
-//! Host names of BMCs, resolved by the system and remembered briefly.
+//! Resolves host names of BMCs with the system resolver, and caches them briefly.
 
 use std::collections::HashMap;
 use std::io;
@@ -7,20 +7,20 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long an answer is used. The system's resolver has caches of its own that know the real lifetime; this one
-/// spares a thread per call while a fleet is polled.
+/// How long an address is cached. The system resolver has its own caches, which use the real TTL;
+/// this cache avoids a blocking thread per call while a fleet is polled.
 const LIFE: Duration = Duration::from_secs(30);
-/// Names remembered. Beyond it the cache starts anew; nothing is lost but time.
+/// Maximum number of cached names. A full cache is cleared, which only costs new lookups.
 const NAMES_MAX: usize = 131_072;
 
-/// The cache.
+/// A cache of resolved host names.
 #[derive(Default)]
 pub(super) struct Resolver {
     names: Mutex<HashMap<Box<str>, (IpAddr, Instant)>>,
 }
 
 impl Resolver {
-    /// The address, if it can be told without asking anybody.
+    /// Returns the address if `host` is an IP address or is cached.
     pub(super) fn known(&self, host: &str) -> Option<IpAddr> {
         if let Ok(address) = host.parse() {
             return Some(address);
@@ -30,7 +30,7 @@ impl Resolver {
         (Instant::now() < *until).then_some(*address)
     }
 
-    /// Asks the system.
+    /// Resolves `host` with the system resolver and caches the result.
     pub(super) async fn ask(&self, host: &str) -> io::Result<IpAddr> {
         let address = tokio::net::lookup_host((host, 0))
             .await?

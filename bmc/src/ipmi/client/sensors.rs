@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Bytes of a record that are asked for at once. They fit into the smallest message that a BMC must handle (§6.14).
+/// Bytes of a record that are requested at once. They fit into the smallest message that a BMC must
+/// handle (§6.14).
 const PIECE_BYTES: u8 = 16;
 
 /// One call for sensors or the event log.
@@ -37,7 +38,7 @@ impl<'a> SensorCall<'a> {
         }
     }
 
-    /// What one source tells.
+    /// Reads one sensor, or fetches one sensor data record and returns the sources to read next.
     pub(super) async fn read(&self, source: &SensorSource) -> Result<SensorPart, BmcError> {
         let id = match source {
             SensorSource::Described(record) => return self.reading(record).await,
@@ -76,7 +77,8 @@ impl<'a> SensorCall<'a> {
         Ok(part)
     }
 
-    /// A record, or only its header if it is not that of a sensor, and the id of the next one.
+    /// Fetches a record (only its header if it does not describe a sensor) and the id of the next
+    /// record.
     async fn record(&self, id: u16) -> Result<(Vec<u8>, u16), BmcError> {
         let reserved = or_nothing(self.ask(job(NetFn::STORAGE, RESERVE, [])).await)?;
         let [r0, r1] = reserved.first_chunk().copied().unwrap_or_default();
@@ -118,7 +120,8 @@ pub(super) fn job<const N: usize>(netfn: NetFn, number: u8, data: [u8; N]) -> Jo
     Job::Sensors(RawCommand::new(netfn, number, data))
 }
 
-/// No bytes for what a BMC need not have: reservations, or the sensor of an empty slot.
+/// Turns "declined" and "unsupported" into an empty reply. Used for optional features:
+/// reservations, and the sensor of an empty slot.
 pub(super) fn or_nothing(told: Result<Reply, BmcError>) -> Result<Reply, BmcError> {
     match told {
         Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(Reply::default()),

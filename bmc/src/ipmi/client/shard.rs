@@ -1,5 +1,5 @@
-//! One UDP socket with its table. Calls are begun on the caller's thread; a single task per socket reads answers and
-//! runs timers, and many datagrams per wake-up.
+//! One UDP socket with its table of BMCs. Calls start on the caller's thread. A single task per
+//! socket runs the timers and reads the responses, many datagrams per wake-up.
 
 use super::table::{CallId, Effects, Outgoing, Table};
 use crate::ipmi::session::{Ignored, Job, Reply, SessionIds};
@@ -20,10 +20,10 @@ use tokio::time::Instant;
 
 /// Datagrams read before timers and other tasks get a turn: about a millisecond of work.
 const BATCH_MAX: usize = 128;
-/// Receive buffer asked for. The kernel grants up to `net.core.rmem_max`; answers of some thousand BMCs that come at
-/// once need about 1 KiB each.
+/// Requested size of the receive buffer. The kernel grants up to `net.core.rmem_max`. Several
+/// thousand BMCs may respond at once, and each response needs about 1 KiB.
 const RECEIVE_BUFFER: usize = 4 << 20;
-/// One byte more than any datagram we accept, so that a longer one is seen as such.
+/// One byte more than the largest accepted datagram, so that a longer one is detected.
 const BUFFER: usize = crate::ipmi::wire::DATAGRAM_MAX + 1;
 
 /// Counters of one socket.
@@ -55,7 +55,8 @@ pub(super) struct Shard {
     /// The table's time is counted from here.
     epoch: Instant,
     table: Mutex<Table>,
-    /// When the task means to wake up; a call that needs it sooner says so through `rearm`.
+    /// When the task will next wake up. A call with an earlier timer wakes the task through
+    /// `rearm`.
     wake_at: AtomicU64,
     rearm: Notify,
     pub(super) counters: Counters,
@@ -66,7 +67,7 @@ thread_local! {
     static EFFECTS: Cell<Option<Box<Effects>>> = const { Cell::new(None) };
 }
 
-/// Takes a running or waiting call back when its future is dropped.
+/// Cancels a running or queued call when its future is dropped.
 struct Claim<'a> {
     shard: &'a Shard,
     id: Option<CallId>,
@@ -86,7 +87,7 @@ impl Shard {
     pub(super) fn bind(local: SocketAddr, rng: StdRng, warm_max: usize) -> io::Result<Self> {
         let socket = std::net::UdpSocket::bind(local)?;
         socket.set_nonblocking(true)?;
-        // A smaller buffer only means more repetitions under load.
+        // A smaller buffer only means more retransmissions under load.
         if let Err(error) = socket2::SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER) {
             tracing::debug!(%error, "could not increase the receive buffer of the IPMI socket");
         }
@@ -105,11 +106,12 @@ impl Shard {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        // A panic under the lock was counted by the runtime; conversations survive it with their deadlines.
+        // Poisoning is ignored: the runtime has counted the panic, and every conversation still
+        // ends at its deadline.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs one call to its end. Dropping the future takes the call back.
+    /// Runs one call to completion. Dropping the future cancels the call.
     pub(super) async fn call(
         &self,
         address: SocketAddr,
@@ -150,7 +152,8 @@ impl Shard {
         self.step(|table, _, fx| table.forget(address, fx));
     }
 
-    /// One step of the table from outside of the task.
+    /// Runs a closure on the table from outside the socket's task, and carries out the resulting
+    /// effects.
     fn step(&self, run: impl FnOnce(&mut Table, Mono, &mut Effects)) {
         let mut fx = EFFECTS.take().unwrap_or_default();
         fx.clear();
@@ -167,7 +170,8 @@ impl Shard {
         EFFECTS.set(Some(fx));
     }
 
-    /// Sends what is to be sent and answers who is to be answered, without the lock.
+    /// Sends the queued datagrams and passes finished results to their callers, without holding the
+    /// table lock.
     fn carry_out(&self, fx: &mut Effects, now: Mono) {
         let mut failed: Vec<(CallId, io::Error)> = Vec::new();
         for &Outgoing {
@@ -185,7 +189,7 @@ impl Shard {
             }
         }
         for (caller, result) in fx.done.drain(..) {
-            // Whoever dropped the receiver does not want to know.
+            // The send fails only if the caller no longer waits for the result.
             drop(caller.send(result));
         }
         fx.clear();
@@ -199,8 +203,9 @@ impl Shard {
                 self.rearm.notify_one();
             }
         }
-        // A failed send ends a call or delays it; neither sends at once, except for the next waiting call, which will
-        // hear of the same failure from its own timer.
+        // A failed send ends or delays its call, so that call has nothing more to send now. The
+        // first datagram of the next queued call is dropped here; its timer retransmits it and then
+        // gets the same failure.
         for (caller, result) in fx.done.drain(..) {
             drop(caller.send(result));
         }
@@ -209,7 +214,8 @@ impl Shard {
 
     fn send(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
         match self.socket.try_send_to(datagram, to) {
-            // Of a new socket tokio does not know yet whether it has room; the kernel does.
+            // tokio has no readiness information for a new socket yet, so try the system call
+            // directly.
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 socket2::SockRef::from(&self.socket)
                     .send_to(datagram, &to.into())
@@ -219,7 +225,7 @@ impl Shard {
         }
     }
 
-    /// Reads and answers for ever.
+    /// Receives datagrams and runs the timers, forever.
     pub(super) async fn run(self: Arc<Self>) {
         let mut buffer = vec![0; BUFFER];
         let mut fx = Effects::default();
@@ -231,7 +237,8 @@ impl Shard {
             self.wake_at.store(wake_at.0, Ordering::Release);
             if wake_at != armed {
                 armed = wake_at;
-                // What stands for never is not waited for below.
+                // `u64::MAX` means that no timer is set; the sleep branch below is disabled in that
+                // case.
                 if wake_at.0 != u64::MAX {
                     let at = self.epoch + Duration::from_millis(wake_at.0);
                     sleep.as_mut().reset(at);
@@ -260,14 +267,15 @@ impl Shard {
         }
     }
 
-    /// Reads until the socket is empty or a batch is full; returns whether it was the batch.
+    /// Reads until the socket is empty or `BATCH_MAX` datagrams were read. Returns `true` in the
+    /// latter case.
     fn drain(&self, buffer: &mut [u8], fx: &mut Effects) -> bool {
         let now = self.now();
         for _ in 0..BATCH_MAX {
             let (length, from) = match self.socket.try_recv_from(buffer) {
                 Ok(received) => received,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
-                // An ICMP error of an earlier send; the deadline of that call tells its caller.
+                // An ICMP error for an earlier send. The affected call fails at its deadline.
                 Err(_) => continue,
             };
             self.counters.received.fetch_add(1, Ordering::Relaxed);

@@ -1,7 +1,9 @@
-//! All BMCs of one socket: their conversations, the calls that wait for them, their timers and their warm sessions.
+//! The state of all BMCs of one socket: their conversations, queued calls, timers and warm (open
+//! but idle) sessions.
 //!
-//! No sockets and no clock here: every method takes the time and leaves datagrams and finished calls in [`Effects`].
-//! One conversation at a time per BMC; further calls queue behind it.
+//! This module has no sockets and no clock: every method takes the time as an argument, and puts
+//! datagrams and finished calls into [`Effects`]. Each BMC runs one call at a time; further calls
+//! are queued.
 
 use super::lru::Lru;
 use crate::ipmi::session::{
@@ -19,22 +21,25 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Calls that may wait for one BMC. The sync pool sends one at a time; a few more come from operators.
+/// Calls that may wait for one BMC. The sync pool sends one at a time; a few more come from
+/// operators.
 const WAITING_MAX: usize = 16;
-/// BMCs remembered per socket. With 4 sockets that is 262,144, twice the largest fleet we aim at; one that is
-/// forgotten costs a new search for its cipher suite.
+/// Maximum BMCs tracked per socket. With 4 sockets that is 262,144, twice the largest fleet we aim
+/// at. For an evicted BMC, the cipher suite has to be negotiated again.
 const PEERS_MAX: usize = 65_536;
-/// Idle sessions ended in one go, so that a sweep never holds the table for longer than about a millisecond.
+/// Maximum idle sessions closed in one sweep, so that a sweep never holds the table for longer than
+/// about a millisecond.
 const SWEEP_MAX: usize = 128;
-/// How often idle sessions are looked at. [`IDLE_MAX`] leaves 7 s before BMCs act by themselves.
+/// How often idle sessions are checked. [`IDLE_MAX`] leaves 7 s before BMCs expire a session
+/// themselves.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
-/// How soon a datagram is offered again that the kernel had no room for.
+/// Delay before a datagram is sent again after the kernel's send buffer was full.
 const POSTPONE: Duration = Duration::from_millis(5);
 
-/// Where a call's result goes.
+/// The channel that returns the result of a call.
 pub(super) type Caller = oneshot::Sender<Result<Reply, BmcError>>;
 
-/// Names one call at one slot.
+/// Identifies one call to the BMC in one slot of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CallId {
     pub(super) slot: u32,
@@ -46,11 +51,13 @@ pub(super) struct Outgoing {
     pub(super) to: SocketAddr,
     pub(super) start: usize,
     pub(super) end: usize,
-    /// Who wants to know if it cannot be sent; farewells do not.
+    /// The call to notify if the send fails. `None` if no call waits for a response, as for Close
+    /// Session.
     pub(super) call: Option<CallId>,
 }
 
-/// What the socket's owner has to do after a step. Reused, so that steps do not allocate.
+/// Datagrams to send and results to deliver after a method of `Table` has run. Reused to avoid
+/// allocations.
 #[derive(Default)]
 pub(super) struct Effects {
     pub(super) bytes: Vec<u8>,
@@ -78,16 +85,18 @@ struct QueuedJob {
 struct Peer {
     address: SocketAddr,
     conversation: Conversation,
-    /// The running call; its target and job live on in the conversation.
+    /// The serial number and caller of the running call. Its target and job are stored in the
+    /// conversation.
     running: Option<(u64, Caller)>,
     waiting: VecDeque<QueuedJob>,
-    /// When the conversation wants its timer.
+    /// When the timer of the conversation is due.
     due: Mono,
-    /// The one timer entry that counts; others of this slot are leftovers.
+    /// The time of this slot's valid entry in `timers`. Other entries for the slot are stale and
+    /// are skipped.
     armed: Option<Mono>,
 }
 
-/// The table.
+/// The BMCs of one socket.
 pub(super) struct Table {
     peers: Vec<Option<Peer>>,
     free: Vec<u32>,
@@ -155,7 +164,8 @@ impl Table {
             .flatten()
     }
 
-    /// Everyone with an open session, for closing.
+    /// Returns the address and target of each BMC with an open session, so that the sessions can be
+    /// closed.
     pub(super) fn open_sessions(&self) -> Vec<(SocketAddr, Arc<IpmiTarget>)> {
         self.peers
             .iter()
@@ -218,7 +228,7 @@ impl Table {
         Some(CallId { slot, serial })
     }
 
-    /// The caller has gone.
+    /// Cancels a call whose caller has dropped the future.
     pub(super) fn cancel(&mut self, id: CallId, now: Mono, fx: &mut Effects) {
         let Some(peer) = self.peer_mut(id.slot) else {
             return;
@@ -235,7 +245,7 @@ impl Table {
         }
     }
 
-    /// Takes a datagram.
+    /// Handles a received datagram.
     pub(super) fn datagram(
         &mut self,
         from: SocketAddr,
@@ -258,7 +268,8 @@ impl Table {
         Ok(())
     }
 
-    /// Runs timers that are due, and ends sessions that were idle for long. Call again at [`Self::wake_at`].
+    /// Runs timers that are due, and ends sessions that were idle for long. Call again at
+    /// [`Self::wake_at`].
     pub(super) fn fire(&mut self, now: Mono, fx: &mut Effects) {
         while let Some(&Reverse((at, slot))) = self.timers.peek() {
             if at > now {
@@ -296,7 +307,8 @@ impl Table {
         self.sweep(now, fx);
     }
 
-    /// A datagram could not be sent: later, or not at all.
+    /// Handles a failed send: retries later if the kernel's buffer was full, otherwise fails the
+    /// call.
     pub(super) fn unsent(
         &mut self,
         id: CallId,
@@ -327,7 +339,8 @@ impl Table {
         self.flow(id.slot, progress, now, fx);
     }
 
-    // --- Inside -----------------------------------------------------------------------------------------
+    // ---
+    // Inside -----------------------------------------------------------------------------------------
 
     fn peer(&self, slot: u32) -> Option<&Peer> {
         self.peers.get(slot as usize)?.as_ref()
@@ -337,7 +350,7 @@ impl Table {
         self.peers.get_mut(slot as usize)?.as_mut()
     }
 
-    /// The slot of a BMC, made if need be; `None` if all slots are busy.
+    /// Returns the slot of a BMC, and creates it if needed. Returns `None` if all slots are busy.
     fn slot_of(
         &mut self,
         address: SocketAddr,
@@ -371,7 +384,7 @@ impl Table {
         Some(slot)
     }
 
-    /// Removes an idle peer, saying goodbye if a session is open.
+    /// Removes an idle peer, and sends Close Session if a session is open.
     fn evict(&mut self, slot: u32, fx: &mut Effects) {
         self.farewell(slot, fx);
         self.warm.remove(slot);
@@ -426,7 +439,8 @@ impl Table {
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;
         };
-        // Also in the same session: the target says which machine is meant.
+        // Also needed if the session stays the same, because the target selects the machine behind
+        // the BMC.
         peer.conversation.retarget(call.target);
         peer.running = Some((call.serial, call.caller));
         self.out.clear();
@@ -441,7 +455,8 @@ impl Table {
         self.flow(slot, progress, now, fx);
     }
 
-    /// Carries out what a conversation's step led to.
+    /// Acts on the `progress` of a conversation: queues its datagram, and sets its timer or
+    /// finishes the call.
     fn flow(&mut self, slot: u32, progress: Progress, now: Mono, fx: &mut Effects) {
         let Some(peer) = self.peer_mut(slot) else {
             return;
@@ -466,7 +481,7 @@ impl Table {
         }
     }
 
-    /// Starts the next waiting call, or lets the peer rest.
+    /// Starts the next queued call, or marks the peer as idle.
     fn next(&mut self, slot: u32, now: Mono, fx: &mut Effects) {
         self.expire_waiting(slot, now, fx);
         let Some(peer) = self.peer_mut(slot) else {
@@ -516,7 +531,8 @@ impl Table {
         }
     }
 
-    /// Notes when a peer wants attention; pushes a timer only if none comes soon enough.
+    /// Stores when the peer's timer is due. Adds a timer entry only if no existing entry fires
+    /// early enough.
     fn arm(&mut self, slot: u32, due: Mono) {
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;
@@ -533,7 +549,8 @@ impl Table {
         }
     }
 
-    /// Ends idle sessions before their BMCs do, so that a BMC with four session slots has them back.
+    /// Closes idle sessions before their BMCs expire them, to free session slots; a BMC may have
+    /// only four.
     fn sweep(&mut self, now: Mono, fx: &mut Effects) {
         if now < self.sweep_at || self.warm.len() == 0 {
             return;
@@ -552,7 +569,7 @@ impl Table {
             self.warm.remove(slot);
             self.farewell(slot, fx);
         }
-        // More to do: come back at once, but let others have the table in between.
+        // More sessions may be stale. Sweep again at once, but release the table lock in between.
         self.sweep_at = now;
     }
 }

@@ -1,7 +1,10 @@
-//! Machines behind a BMC: which commands go to their controller, and what it means when that fails.
+//! Bridging to machines behind a BMC: which commands go to their controller, and how failures are
+//! reported.
 //!
-//! A missing controller is never reported as a silent BMC: the sync pool would stop calling the other machines behind it. Some BMCs
-//! say nothing until the controller has answered, so each job hears from the BMC itself before its command leaves.
+//! A missing controller is never reported as an unresponsive BMC, because the sync pool would stop
+//! calling the other machines behind that BMC. Some BMCs send nothing until the controller has
+//! responded, so each job first gets a response from the BMC itself, and only then sends its
+//! command.
 
 use super::Job;
 use super::link::Link;
@@ -11,7 +14,8 @@ use crate::ipmi::wire::command::Command;
 use baton_model::driver::ipmi::{Bridge, IpmiTarget};
 use baton_model::machine::BmcError;
 
-/// The way of a command. Only those about the session are for the BMC itself.
+/// Returns the bridge that `command` goes through, if any. Session commands are always for the BMC
+/// itself.
 pub(super) const fn of(target: &IpmiTarget, command: &Command) -> Option<Bridge> {
     match command {
         Command::SetPrivilege(_) | Command::GetPrivilege | Command::CloseSession(_) => None,
@@ -25,12 +29,13 @@ pub(super) fn is_needed(target: &IpmiTarget, job: Job, link: &Link) -> bool {
         .is_some_and(|command| of(target, &command).is_some())
 }
 
-/// The command may have been carried out.
+/// Returns the error for a bridged request without a response. The command may have been carried
+/// out.
 pub(super) fn unanswered(refusal: Refusal<'_>) -> BmcError {
     refusal.garbled("the request was passed on, and the controller did not answer")
 }
 
-/// The completion code of a Send Message that has failed (§22.7).
+/// Converts the completion code of a failed Send Message (§22.7) into an error.
 pub(super) fn failure(refusal: Refusal<'_>, code: CompletionCode) -> BmcError {
     const KEYS: &str = "check the channels and addresses of ipmi_bridging";
     match code {

@@ -1,4 +1,5 @@
-//! A job in the open session: first the privilege level that it needs, then its command, and what the answer means.
+//! Runs a job in an open session: sets the privilege level that it needs, sends its command, and
+//! interprets the response.
 
 use super::bridge;
 use super::link::Link;
@@ -14,7 +15,7 @@ use baton_model::env::Mono;
 use baton_model::machine::BmcError;
 use std::time::Duration;
 
-/// How long a BMC that is at work is left alone.
+/// Delay before the next retransmission to a BMC that is still processing the request.
 const AT_WORK: Duration = Duration::from_secs(2);
 
 impl Conversation {
@@ -45,7 +46,7 @@ impl Conversation {
         self.send_step(now, io)
     }
 
-    /// The command that the current step waits for.
+    /// Returns the command for the current stage of the job.
     fn step_command(target: &IpmiTarget, link: &Link, running: &Running) -> Command {
         match running.step {
             Step::Privilege => Command::SetPrivilege(target.privilege),
@@ -96,7 +97,8 @@ impl Conversation {
                 return Ok(self.finish(Err(error)));
             }
             link.privilege = level.unwrap_or(self.target.privilege);
-            // What the BMC granted is what there is; asking again would loop.
+            // Treat the requested level as granted even if the BMC granted less; requesting it
+            // again would loop.
             link.privilege = link.privilege.max(self.target.privilege);
             self.observe(false, now);
             return Ok(self.proceed(now, io));
@@ -130,9 +132,10 @@ impl Conversation {
         Ok(self.finish(result))
     }
 
-    /// The BMC will not carry out a request that it takes for a repetition (table 5-2, CFh). Mostly it is still at work on it, and its
-    /// answer comes; `ipmitool` waits for that too. The answer may also be lost, or the number was used in an earlier session, so
-    /// the next request has another one.
+    /// Handles "duplicate request" (table 5-2, CFh): the BMC will not carry out the request.
+    /// Usually it is still processing the original, and that response will arrive; `ipmitool` waits
+    /// for it too. But the response may be lost, or the request number may have been used in an
+    /// earlier session, so the retransmission gets a new number.
     fn taken_for_repetition(&mut self, now: Mono) -> Progress {
         let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) else {
             return self.waiting();
@@ -147,13 +150,13 @@ impl Conversation {
         if !is_first {
             running.repeat_at = running.repeat_at.max(now + AT_WORK);
         }
-        // It knows the session.
+        // The response shows that the session is alive, so restart the count of unanswered sends.
         running.sends_here = 1;
         self.waiting()
     }
 }
 
-/// What the answer to a job's own command means.
+/// Converts the response to a job's own command into the result of the job.
 fn conclude(
     job: Job,
     code: CompletionCode,
@@ -161,7 +164,7 @@ fn conclude(
     refusal: Refusal<'_>,
 ) -> Result<Reply, BmcError> {
     match (job, code) {
-        // Our own session is given up, whatever the BMC says.
+        // Our own session is discarded regardless of the completion code.
         (Job::Close, _) | (_, CompletionCode::OK) => Ok(data.into()),
         // §22.19: 87h.
         (Job::CloseById(_), CompletionCode::INVALID_SESSION_ID) => Err(refusal.session_over()),
@@ -176,7 +179,7 @@ fn conclude(
         (Job::Raw(RawCommand::ACTIVATE_CONSOLE, _), CompletionCode(0x81)) => {
             Err(refusal.declined("serial over LAN is disabled in its settings"))
         }
-        // It may have been carried out.
+        // The command may have been carried out, so this must not be reported as "busy".
         (job, CompletionCode::TIMEOUT) if job.at_most_once() => Err(refusal.garbled(code)),
         _ => Err(refusal.code(code)),
     }

@@ -1,23 +1,26 @@
-//! The serial console in an open session: each packet is taken once, and the BMC gets a receipt for it.
+//! The serial console in an open session: acknowledges each packet, and filters out retransmitted
+//! characters.
 
 use super::{Conversation, Ignored, Io, Phase};
 use crate::ipmi::wire::console::ConsolePacket;
 use crate::ipmi::wire::packet::{Packet, PayloadType};
 use baton_model::env::Mono;
 
-/// What the BMC sent last, to know it again when its receipt was lost.
+/// The state of the last console packet from the BMC. It detects a retransmission after a lost
+/// acknowledgement.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Printed {
     number: u8,
     characters: usize,
     /// The BMC has closed the console.
     pub is_over: bool,
-    /// The number of our packet that it has answered last, and how many of its keys it has taken.
+    /// The number of our packet that the BMC acknowledged last, and how many of its keys the BMC
+    /// accepted.
     pub receipt: Option<(u8, usize)>,
 }
 
 impl Conversation {
-    /// Puts a packet with keys into `io.out`. The BMC knows a repeated one by its number.
+    /// Puts a packet with keys into `io.out`. The BMC detects a retransmission by `number`.
     pub fn press(&mut self, number: u8, text: &[u8], io: &mut Io<'_>) {
         if let Phase::Open(link) = &mut self.phase {
             let packet = ConsolePacket {
@@ -29,10 +32,11 @@ impl Conversation {
         }
     }
 
-    /// Takes a packet of the serial console and puts the receipt into `io.out`. So many characters at the end of `io.clear` are new.
+    /// Handles a packet of the serial console and puts the acknowledgement into `io.out`. Returns
+    /// how many characters at the end of `io.clear` are new.
     ///
     /// # Errors
-    /// Why it was not taken; nothing has changed then.
+    /// The reason why the packet was ignored. The state is unchanged in that case.
     pub fn printed(
         &mut self,
         now: Mono,
@@ -55,7 +59,7 @@ impl Conversation {
         } = ConsolePacket::decode(io.clear)?;
         last.is_over |= is_over;
         if receipt != 0 {
-            // Some BMCs do not count what they take.
+            // Some BMCs report 0 accepted characters although they accepted all.
             let is_all = accepted == 0 && !is_full;
             last.receipt = Some((receipt, if is_all { usize::MAX } else { accepted.into() }));
         }

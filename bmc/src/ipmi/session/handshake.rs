@@ -1,8 +1,8 @@
-//! Opening an RMCP+ session: Open Session, RAKP 1 and 2, RAKP 3 and 4 (§13.15, figure 13-…), and the search for a
-//! cipher suite that the BMC speaks.
+//! Opens an RMCP+ session: Open Session, RAKP 1 and 2, RAKP 3 and 4 (§13.15), and finds a cipher
+//! suite that the BMC supports.
 //!
-//! The handshake knows its stage and its present message. When to send that, and when to start over, is decided by the
-//! conversation above.
+//! `Handshake` tracks the stage and builds the current message. `Conversation` decides when to send
+//! it and when to start over.
 
 use super::refusal::{RAKP2_HMAC, RAKP4_CHECK, Refusal};
 use super::{Ignored, Io};
@@ -17,12 +17,12 @@ use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::BmcError;
 use rand::Rng as _;
 
-/// Unanswered Open Session Requests after which the other suite is tried in turn: some old BMCs drop proposals that
-/// they do not know instead of refusing them.
+/// After this many unanswered Open Session Requests, the other suite is tried: some old BMCs drop
+/// proposals that they do not support instead of refusing them.
 const SENDS_PER_SUITE: u32 = 2;
 
-/// Offsets from a handshake's first message tag. The tag of an Open Session Request tells the suite, so that a late
-/// refusal is held against the suite it was meant for.
+/// Offsets from a handshake's first message tag. The tag of an Open Session Request encodes the
+/// suite, so that a late refusal is attributed to the right suite.
 const TAG_SUITE_17: u8 = 0;
 const TAG_SUITE_3: u8 = 1;
 const TAG_RAKP1: u8 = 2;
@@ -30,14 +30,14 @@ const TAG_RAKP3: u8 = 3;
 /// Tags that one handshake uses up, a power of two.
 const TAGS: u8 = 4;
 
-/// What has been sent last.
+/// The message that was sent last.
 enum Stage {
     Open,
     Rakp1,
     Rakp3(Box<SessionKeys>),
 }
 
-/// A session on its way to being open.
+/// The state of a session that is being opened.
 pub(super) struct Handshake {
     stage: Stage,
     suite: CipherSuite,
@@ -53,7 +53,7 @@ pub(super) struct Handshake {
     guid: [u8; 16],
 }
 
-/// What an accepted answer leads to.
+/// The outcome of handling a response in the handshake.
 pub(super) enum Advance {
     /// The next message is in `Io::out`.
     Sent,
@@ -61,7 +61,7 @@ pub(super) enum Advance {
     Open(Box<Opened>),
     /// Nothing is wrong with the credentials, but the BMC has lost track of this handshake.
     Lost(BmcError),
-    /// It ends here.
+    /// The handshake has failed and is not retried.
     Failed(BmcError),
 }
 
@@ -73,14 +73,15 @@ pub(super) struct Opened {
 }
 
 impl Handshake {
-    /// A new handshake; `learned` is the suite that worked before, `last_tag` belongs to the handshake before.
+    /// A new handshake; `learned` is the suite that worked before, `last_tag` belongs to the
+    /// handshake before.
     pub(super) fn new(
         target: &IpmiTarget,
         learned: Option<CipherSuite>,
         last_tag: u8,
         io: &mut Io<'_>,
     ) -> Self {
-        // Unpredictable to strangers, and never the last one again.
+        // The tag is unpredictable to attackers, and differs from that of the previous handshake.
         let [drawn, ..] = io.rng.next_u32().to_le_bytes();
         let mut tag = drawn & !(TAGS - 1);
         if tag == last_tag {
@@ -159,7 +160,8 @@ impl Handshake {
                     PayloadType::OpenRequest,
                     &OpenRequest {
                         tag: self.open_tag(),
-                        // 0: as high as the algorithms permit (§13.17); RAKP 1 names the level we want.
+                        // 0: as high as the algorithms permit (§13.17); RAKP 1 names the level we
+                        // want.
                         privilege: 0,
                         console_id: self.console_id,
                         algorithms: self.suite.algorithms(),
@@ -198,7 +200,7 @@ impl Handshake {
         );
     }
 
-    /// Takes an answer that came outside of any session.
+    /// Handles a handshake response, which arrives outside of any session.
     pub(super) fn answer(
         &mut self,
         target: &IpmiTarget,
@@ -252,7 +254,7 @@ impl Handshake {
                 self.send(target, 0, io);
                 Ok(Advance::Sent)
             }
-            // The refusal of the suite that was given up already, said twice.
+            // A duplicate refusal of the suite that was already abandoned.
             Err(status) if status.is_cipher_refusal() && self.refused && suite != self.suite => {
                 Err(Ignored::Unexpected)
             }
@@ -311,8 +313,8 @@ impl Handshake {
                 bmc_id: self.bmc_id,
             }))),
             Ok(_) => Ok(Advance::Failed(refusal.refused(RAKP4_CHECK))),
-            // It has proved in RAKP 2 that it knows our password, so this is none of a wrong one: it has another random number in
-            // mind than it has sent.
+            // RAKP 2 has proved that the BMC has the same password, so the password is right. The
+            // BMC must be using a different random number than the one that it sent.
             Err(status @ RmcpStatus::INVALID_CHECK_VALUE) => {
                 let reason =
                     format!("Error in RAKP 4 message : {status}, though the password is right");
@@ -323,7 +325,7 @@ impl Handshake {
     }
 }
 
-/// The BMC says no in the middle.
+/// Converts an error status in RAKP 2 or RAKP 4 into the outcome of the handshake.
 fn turned_down(message: &'static str, status: RmcpStatus, refusal: Refusal<'_>) -> Advance {
     let error = refusal.status(message, status);
     match status {

@@ -1,21 +1,21 @@
-//! What a conversation can be asked to do, and what comes of it.
+//! The jobs that a conversation can run, and their results.
 
 use crate::ipmi::wire::boot::BootOption;
 use crate::ipmi::wire::command::{Command, ControlAction};
 use crate::ipmi::wire::raw::RawCommand;
 use baton_model::driver::ipmi::Privilege;
 
-/// One question or order for a BMC.
+/// One request to a BMC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Job {
     /// Read the power state.
     PowerState,
-    /// Change it.
+    /// Change the power state.
     Control(ControlAction),
-    /// Change it in the open session with this BMC-side id, and in no other: whoever ends that session has fenced the
-    /// command off.
+    /// Change the power state, only in the open session with this BMC-side id. Closing that session
+    /// fences the command.
     ControlIn(ControlAction, u32),
-    /// Ask who the BMC is.
+    /// Read the identity of the BMC (Get Device ID).
     Identify,
     /// Read the boot flags.
     GetBoot,
@@ -23,7 +23,7 @@ pub enum Job {
     SetBoot(BootOption, Option<u32>),
     /// Send bytes as they are, in the open session with this BMC-side id if one is named.
     Raw(RawCommand, Option<u32>),
-    /// Ask something about sensors. It changes nothing.
+    /// Send a read-only request for sensors or the event log.
     Sensors(RawCommand),
     /// Make sure that a session is open.
     Open,
@@ -42,12 +42,12 @@ pub struct SessionIds {
     pub bmc: u32,
 }
 
-/// The good end of a [`Job`]: the data of the BMC's answer to its command, empty where nothing had to be asked. Whoever asks decodes it,
-/// and so decides its type.
+/// The result of a successful [`Job`]: the data of the BMC's response, or empty if no request was
+/// needed. The caller decodes it.
 pub type Reply = Box<[u8]>;
 
 impl Job {
-    /// What operators call it; `ipmitool`'s words where it has some.
+    /// Returns the name of the job for error messages: that of `ipmitool`, where it has one.
     #[must_use]
     pub const fn operation(self) -> &'static str {
         match self {
@@ -71,8 +71,9 @@ impl Job {
         }
     }
 
-    /// Whether doing it twice differs from doing it once. Such a command is repeated bit for bit, so that the BMC's
-    /// replay protection (§6.12.13) keeps it from running twice, and never again in a new session.
+    /// Whether the job is not idempotent. Such a command is retransmitted bit for bit, so that the
+    /// BMC's replay protection (§6.12.13) keeps it from running twice, and is never resent in a new
+    /// session.
     #[must_use]
     pub const fn at_most_once(self) -> bool {
         match self {
@@ -83,7 +84,7 @@ impl Job {
                     | ControlAction::PulseDiagnostic
             ),
             Self::Raw(RawCommand::ACTIVATE_CONSOLE | RawCommand::DEACTIVATE_CONSOLE, _) => false,
-            // What it does is not known.
+            // The effect of a raw command is unknown.
             Self::Raw(..) => true,
             Self::PowerState
             | Self::Identify
@@ -96,7 +97,8 @@ impl Job {
         }
     }
 
-    /// The one session that may carry it.
+    /// Returns the BMC-side id of the only session in which the job may run, if it is restricted to
+    /// one.
     pub(super) const fn bound_to(self) -> Option<u32> {
         match self {
             Self::ControlIn(_, id) => Some(id),
@@ -124,7 +126,8 @@ impl Job {
         }
     }
 
-    /// The command that does it in session `own`; [`Job::Open`] needs none.
+    /// Returns the command for this job; [`Job::Open`] needs none. `own` is the BMC-side id of the
+    /// current session.
     pub(super) const fn command(self, own: u32) -> Option<Command> {
         match self {
             Self::PowerState => Some(Command::GetChassisStatus),

@@ -1,4 +1,5 @@
-//! An open RMCP+ session: sequence numbers both ways, privilege level, age; sealing requests, opening responses.
+//! An open RMCP+ session: sequence numbers both ways, privilege level, age; sealing requests,
+//! opening responses.
 
 use super::handshake::Opened;
 use super::job::SessionIds;
@@ -15,7 +16,8 @@ use baton_model::driver::ipmi::{Bridge, Privilege};
 use baton_model::env::Mono;
 use rand::Rng as _;
 
-/// Half of the 64 request numbers. The rest keeps a number from coming round again at once.
+/// Maximum retired request numbers before the session is replaced: half of the 64. The other half
+/// keeps a number from being reused too soon.
 const RETIRED_MAX: u32 = 32;
 
 /// One open session.
@@ -28,21 +30,24 @@ pub(super) struct Link {
     window: SequenceWindow,
     /// Number of the current request.
     request: u8,
-    /// The first number that it had.
+    /// The first number of the current request, before any `renumber`.
     first_request: u8,
-    /// One bit for each number of the current request, while it waits for a controller behind the BMC.
+    /// One bit for each number of the current request, while it waits for a controller behind the
+    /// BMC.
     pending: u64,
-    /// Those of earlier requests. They are not used again: a late answer need not tell which blade it is from.
+    /// One bit for each number of an earlier bridged request that got no response. These numbers
+    /// are not reused, because a late response may not identify the blade that sent it.
     retired: u64,
     /// Level that the BMC holds the session at.
     pub(super) privilege: Privilege,
     pub(super) opened_at: Mono,
-    /// When the BMC last said something in this session.
+    /// When the last packet from the BMC arrived in this session.
     pub(super) heard_at: Mono,
 }
 
 impl Link {
-    /// `ceiling` is the level that RAKP 1 asked for. A session starts at User unless it may not (§22.18).
+    /// `ceiling` is the level that RAKP 1 requested. A session starts at User, unless `ceiling` is
+    /// lower (§22.18).
     pub(super) fn new(opened: Opened, ceiling: Privilege, now: Mono) -> Self {
         Self {
             keys: opened.keys,
@@ -70,7 +75,7 @@ impl Link {
         }
     }
 
-    /// Turns to the next request: answers to earlier ones are no longer taken.
+    /// Starts the next request. Responses to earlier requests are no longer accepted.
     pub(super) fn next_request(&mut self) {
         self.retired |= self.pending;
         self.pending = 0;
@@ -78,7 +83,7 @@ impl Link {
         self.first_request = self.request;
     }
 
-    /// Gives the current request another number. Answers to the earlier ones are still taken.
+    /// Gives the current request a new number. Responses to its earlier numbers are still accepted.
     pub(super) fn renumber(&mut self) {
         self.request = (1..=REQUEST_SEQUENCE_MASK)
             .map(|step| self.request.wrapping_add(step) & REQUEST_SEQUENCE_MASK)
@@ -100,8 +105,9 @@ impl Link {
         after_first(number) <= after_first(self.request) && !self.is_retired(number)
     }
 
-    /// Puts `command` into `io.out` under a fresh session sequence number and the current request number: a BMC may
-    /// recognise the repetition (§6.12.13, §13.8), but must not take it for a replay.
+    /// Puts `command` into `io.out` with a new session sequence number and the current request
+    /// number. The BMC can then recognise a retransmission (§6.12.13, §13.8), but does not drop it
+    /// as a replay.
     pub(super) fn send(&mut self, command: &Command, bridge: Option<Bridge>, io: &mut Io<'_>) {
         let data = command.data();
         let request = Request {
@@ -121,7 +127,8 @@ impl Link {
 
     /// Puts a packet into `io.out`.
     pub(super) fn seal(&mut self, kind: PayloadType, body: &impl Encode, io: &mut Io<'_>) {
-        // Four thousand million packets at one a millisecond take 49 days; a session lives for an hour.
+        // The counter does not wrap in practice: that takes 49 days at one packet per millisecond,
+        // and a session lasts an hour.
         self.sent = self.sent.wrapping_add(1).max(1);
         let mut iv = [0; 16];
         io.rng.fill_bytes(&mut iv);
@@ -129,7 +136,8 @@ impl Link {
             .seal(io.out, kind, self.bmc_id, self.sent, iv, body);
     }
 
-    /// Opens a packet of this kind. Only then is its sequence number used up.
+    /// Verifies and decrypts a packet of this kind. Its sequence number is marked as used only on
+    /// success.
     pub(super) fn open(
         &mut self,
         packet: &Packet20<'_>,
@@ -147,7 +155,8 @@ impl Link {
         Ok(())
     }
 
-    /// Opens an answer and pairs it with `command`. With a bridge, it may be a confirmation from a controller on the way.
+    /// Decrypts a response and checks that it belongs to `command`. With a bridge, it may be a
+    /// confirmation from an intermediate controller.
     pub(super) fn receive<'a>(
         &mut self,
         packet: &Packet20<'_>,

@@ -1,20 +1,23 @@
-//! How a job comes to an open session, from Open Session Request to RAKP 4 and, where that leads nowhere, again from the start.
+//! Opens a session for a job, from Open Session Request to RAKP 4, and starts over if the login
+//! stalls.
 //!
-//! Only the Open Session Request is repeated. RAKP 1 and RAKP 3 move the BMC on: OpenBMC draws a new random number for each RAKP 1
-//! (phosphor-net-ipmid, `command/rakp12.cpp`), and takes the RAKP 3 that fits the one before for a wrong password. So a login with
-//! an answer missing starts over, as in `ipmitool` (`src/plugins/lanplus/lanplus.c`).
+//! Only the Open Session Request is retransmitted. RAKP 1 and RAKP 3 change the state of the BMC:
+//! OpenBMC generates a new random number for each RAKP 1 (phosphor-net-ipmid,
+//! `command/rakp12.cpp`), and treats a RAKP 3 for the previous number as a wrong password. So a
+//! login with a missing response starts over, as in `ipmitool` (`src/plugins/lanplus/lanplus.c`).
 
 use super::handshake::{Advance, Handshake};
 use super::link::Link;
 use super::{Conversation, Io, Phase, Progress};
 use baton_model::env::Mono;
 
-/// Logins per job that the BMC may end without a reason that an operator could remove. One more may do; each may count as a failed
-/// login there, and BMCs lock accounts after a few.
+/// Maximum logins per job that end with `Advance::Lost`, where the BMC aborts although the
+/// credentials are right. One retry may succeed, but each attempt may count as a failed login, and
+/// BMCs lock accounts after a few.
 const LOST_MAX: u32 = 2;
 
 impl Conversation {
-    /// Starts a login, whatever was before.
+    /// Starts a new login, and discards any current session or handshake.
     pub(super) fn log_in(&mut self, now: Mono, io: &mut Io<'_>) -> Progress {
         if let Some(running) = &mut self.running {
             running.sends_here = 0;
@@ -26,7 +29,7 @@ impl Conversation {
         self.send_login(now, io)
     }
 
-    /// Sends the login's present message.
+    /// Sends the current message of the login.
     pub(super) fn send_login(&mut self, now: Mono, io: &mut Io<'_>) -> Progress {
         if let (Phase::Opening(handshake), Some(running)) = (&mut self.phase, &self.running) {
             handshake.send(&self.target, running.sends_here, io);

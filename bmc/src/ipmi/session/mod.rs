@@ -1,9 +1,10 @@
-//! The conversation with one BMC, without sockets or clocks: datagrams, timers and jobs go in; datagrams, the next
-//! deadline and results come out.
+//! The protocol state machine for one BMC (a "conversation"), without sockets or clocks. Its inputs
+//! are datagrams, timers and jobs; its outputs are datagrams, the next deadline and results.
 //!
-//! It opens a session when it needs one (`login`), keeps it warm for a bounded time, repeats requests until the job's deadline
-//! (`command`), and opens a new session when the BMC has forgotten the old one. The one invariant: a command that must not
-//! run twice ([`Job::at_most_once`]) leaves in one session only, under one sequence number only.
+//! It opens a session when it needs one (`login`), keeps it open for a bounded time, retransmits
+//! requests until the job's deadline (`command`), and opens a new session when the BMC has dropped
+//! the old one. Invariant: a command that must not run twice ([`Job::at_most_once`]) is sent in
+//! only one session, with only one sequence number.
 
 mod bridge;
 mod command;
@@ -35,39 +36,44 @@ use std::sync::Arc;
 use std::time::Duration;
 use timing::Timing;
 
-/// A session that was silent for so long is not used again. BMCs end idle sessions after 60 s, give or take 3
-/// (§6.12.15); the rest is for the datagrams' way and slow clocks.
+/// A session that was idle for this long is not reused. BMCs end idle sessions after 60 s, give or
+/// take 3 (§6.12.15); the margin covers network delay and slow clocks.
 pub const IDLE_MAX: Duration = Duration::from_secs(50);
-/// A session is replaced after so long even if it is in use, so that changed rights and keys take effect.
+/// A session is replaced at this age even if it is in use, so that changed rights and keys take
+/// effect.
 pub const LIFE_MAX: Duration = Duration::from_secs(3600);
-/// Silence after which a session must prove itself before it carries a command that must not run twice.
+/// A session that was idle for this long is checked before it carries a command that must not run
+/// twice.
 const PROOF_AFTER: Duration = Duration::from_secs(5);
-/// Unanswered sends after which a session from an earlier job counts as forgotten. One that this job has opened is known: its BMC
-/// takes long, and would only take longer after another login.
+/// After this many unanswered sends, a session from an earlier job counts as lost. This does not
+/// apply to a session that the current job opened: there the BMC is just slow, and another login
+/// would add to its load.
 const SENDS_WARM: u32 = 2;
-/// The same for a session that answered within [`PROOF_AFTER`]: loss is likelier there.
+/// Like `SENDS_WARM`, for a session with a response within [`PROOF_AFTER`]. There, packet loss is
+/// the likelier cause.
 const SENDS_FRESH: u32 = 3;
 
-/// Buffers and chance that a step works with. `out` holds the one datagram to send, if it is not empty.
+/// The buffers and the random generator that a conversation uses. `out` holds the one datagram to
+/// send, or is empty.
 pub struct Io<'a> {
     /// The datagram to send.
     pub out: &'a mut Vec<u8>,
-    /// Room for decrypted payloads.
+    /// Buffer for decrypted payloads.
     pub clear: &'a mut Vec<u8>,
     /// Session ids, randoms and initialisation vectors come from here; it must be unpredictable.
     pub rng: &'a mut StdRng,
 }
 
-/// Why a datagram was not taken. Each is counted, none ends a job.
+/// The reason why a datagram was ignored. Each reason has a counter; none ends a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Ignored {
     /// Not a packet at all, or cut short.
     Garbage,
-    /// Well-formed, but not the answer to anything asked: other ids, tags, types.
+    /// Well-formed, but its ids, tag or type match no pending request.
     Unexpected,
     /// Its sequence number was seen before or is too old.
     Replayed,
-    /// Its integrity code does not fit.
+    /// Its integrity code is wrong.
     Forged,
 }
 
@@ -77,7 +83,7 @@ impl From<WireError> for Ignored {
     }
 }
 
-/// Where a job stands after a step.
+/// The state of a job after an input was handled.
 #[derive(Debug)]
 pub enum Progress {
     /// Call [`Conversation::timer`] at this time unless a datagram comes before.
@@ -92,10 +98,11 @@ enum Phase {
     Open(Box<Link>),
 }
 
-/// What is being waited for in an open session.
+/// The request of a job that is waiting for its response in an open session.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Step {
-    /// Set Session Privilege Level: for the level, or as a proof of life.
+    /// Set Session Privilege Level, either to raise the level or to check that the session is
+    /// alive.
     Privilege,
     /// The job's own command.
     Command,
@@ -108,9 +115,10 @@ struct Running {
     step: Step,
     /// The session of this job was opened by it.
     opened_here: bool,
-    /// The level was raised because the BMC asked for it, so it is not raised again.
+    /// The level was already raised after an "insufficient privilege" response, so it is not raised
+    /// again.
     raised: bool,
-    /// A command that must not run twice, as it was sent.
+    /// The exact datagram of a command that must not run twice, kept for retransmission.
     frozen: Option<Box<[u8]>>,
     /// Datagrams sent for the job in all.
     sends: u32,
@@ -118,7 +126,7 @@ struct Running {
     sends_here: u32,
     /// Logins that were begun.
     logins: u32,
-    /// Logins that the BMC ended as if it had lost track.
+    /// Logins that ended with `Advance::Lost`.
     lost: u32,
     /// When the current message was sent first.
     asked_at: Mono,
@@ -131,9 +139,9 @@ pub struct Conversation {
     phase: Phase,
     running: Option<Running>,
     learned: Option<CipherSuite>,
-    /// How fast it answers requests.
+    /// Round-trip estimate for ordinary requests.
     timing: Timing,
-    /// How fast it answers the messages of a key exchange, for which it has to check a password.
+    /// Round-trip estimate for key exchange messages, for which the BMC has to check a password.
     exchanges: Timing,
     last_tag: u8,
 }
@@ -153,14 +161,15 @@ impl Conversation {
         }
     }
 
-    /// Whom it is with.
+    /// Returns the current target.
     #[must_use]
     pub const fn target(&self) -> &Arc<IpmiTarget> {
         &self.target
     }
 
-    /// Another machine, or other credentials, at the same BMC. What was learned about the BMC stays. An open session stays only if
-    /// both share it; otherwise say [`Self::farewell`] first.
+    /// Switches to another machine, or other credentials, at the same BMC. The cipher suite and
+    /// round-trip estimates are kept. An open session is kept only if both targets share it;
+    /// otherwise call [`Self::farewell`] first.
     pub fn retarget(&mut self, target: Arc<IpmiTarget>) {
         if !self.target.shares_session_with(&target) {
             self.phase = Phase::Closed;
@@ -183,7 +192,7 @@ impl Conversation {
         self.learned
     }
 
-    /// The BMC's smoothed answer time.
+    /// Returns the smoothed round-trip time of the BMC.
     #[must_use]
     pub fn round_trip(&self) -> Option<Duration> {
         self.timing.smoothed()
@@ -208,7 +217,8 @@ impl Conversation {
         }
     }
 
-    /// Ends an open session without waiting for the answer: puts Close Session into `io.out` and forgets the session.
+    /// Closes an open session without waiting for the response: puts Close Session into `io.out`
+    /// and discards the session.
     pub fn farewell(&mut self, io: &mut Io<'_>) {
         if let Phase::Open(link) = &mut self.phase {
             let own = link.ids().bmc;
@@ -218,7 +228,8 @@ impl Conversation {
         self.phase = Phase::Closed;
     }
 
-    /// Starts a job. The caller sees to it that none runs and that an open session is not stale.
+    /// Starts a job. The caller must ensure that no job is running and that an open session is not
+    /// stale.
     pub fn start(&mut self, job: Job, now: Mono, deadline: Mono, io: &mut Io<'_>) -> Progress {
         self.running = Some(Running {
             job,
@@ -249,7 +260,7 @@ impl Conversation {
         }
     }
 
-    /// Gives up the running job; its caller has gone.
+    /// Abandons the running job, because its caller no longer waits for it.
     pub fn abandon(&mut self) {
         self.running = None;
         if matches!(self.phase, Phase::Opening(_)) {
@@ -257,10 +268,10 @@ impl Conversation {
         }
     }
 
-    /// Takes a datagram from the BMC's address.
+    /// Handles a datagram from the BMC's address.
     ///
     /// # Errors
-    /// Why it was not taken; nothing has changed then.
+    /// The reason why the datagram was ignored. The state is unchanged in that case.
     pub fn datagram(
         &mut self,
         now: Mono,
@@ -286,7 +297,7 @@ impl Conversation {
         }
     }
 
-    /// The time of the last [`Progress::Waiting`] has come.
+    /// Handles the timer that the last [`Progress::Waiting`] requested.
     pub fn timer(&mut self, now: Mono, io: &mut Io<'_>) -> Progress {
         let Some(running) = &self.running else {
             return Progress::Waiting(Mono(u64::MAX));
@@ -300,11 +311,12 @@ impl Conversation {
             }
             let within = running.deadline.since(running.started);
             let error = Refusal::new(&self.target, running.job).silent(within, running.sends);
-            // Whoever is silent for a whole budget has likely forgotten the session too.
+            // A BMC that has not responded for the whole budget has probably lost the session too.
             self.phase = Phase::Closed;
             return self.finish(Err(error));
         }
-        // A bridge may pass a repetition on, or answer it with "busy", which would be read as "not carried out".
+        // Do not retransmit: a bridge may forward the copy, or respond with "busy", which would be
+        // read as "not carried out".
         if is_bridged && running.frozen.is_some() && running.sends_here > 0 {
             return Progress::Waiting(running.deadline);
         }
@@ -313,7 +325,8 @@ impl Conversation {
         }
         match &self.phase {
             Phase::Closed => self.log_in(now, io),
-            // Unless the last message never left.
+            // RAKP messages are not retransmitted, so start over. The exception is a message whose
+            // send was postponed.
             Phase::Opening(handshake) if handshake.is_answered() && running.sends_here > 0 => {
                 self.log_in(now, io)
             }
@@ -336,7 +349,8 @@ impl Conversation {
         }
     }
 
-    /// The kernel would not take the last datagram now: say it again at `at`.
+    /// Schedules the last datagram to be sent again at `at`, because the kernel could not accept
+    /// it.
     pub fn postpone(&mut self, at: Mono) -> Progress {
         if let Some(running) = &mut self.running {
             running.repeat_at = at;
@@ -346,7 +360,7 @@ impl Conversation {
         self.waiting()
     }
 
-    /// The datagram cannot leave at all: end the job with the system's words.
+    /// Fails the job with the operating system's error, because the datagram cannot be sent.
     pub fn fail_to_send(&mut self, reason: &std::io::Error) -> Progress {
         let Some(running) = &self.running else {
             return Progress::Waiting(Mono(u64::MAX));
@@ -368,7 +382,7 @@ impl Conversation {
         })
     }
 
-    /// An answer came: learn its round trip.
+    /// Records the round-trip time of a response that has just arrived.
     fn observe(&mut self, is_exchange: bool, now: Mono) {
         if let Some(running) = &mut self.running {
             let timing = if is_exchange {
@@ -381,7 +395,7 @@ impl Conversation {
         }
     }
 
-    /// Counts a send and sets the time at which its answer is overdue.
+    /// Counts a send and sets the time at which its response is overdue.
     fn sent(&mut self, now: Mono) -> Progress {
         let is_exchange =
             matches!(&self.phase, Phase::Opening(handshake) if handshake.is_answered());

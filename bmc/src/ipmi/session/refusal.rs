@@ -1,4 +1,5 @@
-//! From what a BMC says to what an operator reads: every way a job can end badly.
+//! Builds the errors of IPMI jobs, with messages for operators, from the status and completion
+//! codes of the BMC.
 
 use super::job::Job;
 use crate::ipmi::wire::code::{CompletionCode, RmcpStatus};
@@ -7,9 +8,11 @@ use baton_model::machine::BmcError;
 use std::fmt::Display;
 use std::time::Duration;
 
-/// Words that `ipmitool` prints when the BMC's proof of the password is wrong; operators know them.
+/// The message that `ipmitool` prints when the BMC's proof of the password is wrong; operators are
+/// familiar with it.
 pub(super) const RAKP2_HMAC: &str = "RAKP 2 HMAC is invalid";
-/// The same for the last message of the key exchange. With a wrong K_G the password was right until here.
+/// The message for a wrong check value in RAKP 4. The password was accepted at that point, so a
+/// wrong K_G is the likely cause.
 pub(super) const RAKP4_CHECK: &str =
     "RAKP 4 message has invalid integrity check value; is ipmi_hex_kg_key right?";
 
@@ -113,13 +116,14 @@ impl<'a> Refusal<'a> {
         }
     }
 
-    /// A refusing status in the answer called `message`.
+    /// Converts an error status in the handshake response named `message`.
     pub(super) fn status(&self, message: &'static str, status: RmcpStatus) -> BmcError {
         let reason = format!("Error in {message} message : {status}");
         match status {
             RmcpStatus::NO_RESOURCES
             | RmcpStatus::NO_RESOURCES_FOR_ROLE
-            // It has dropped the session that it was about to open: it restarts, or has too many.
+            // The BMC has dropped the half-open session, because it is restarting or has too many
+            // sessions.
             | RmcpStatus::INVALID_SESSION_ID
             | RmcpStatus::INACTIVE_SESSION_ID => self.busy(reason),
             RmcpStatus::UNAUTHORIZED_NAME
@@ -142,7 +146,7 @@ impl<'a> Refusal<'a> {
         }
     }
 
-    /// A completion code other than success.
+    /// Converts a completion code other than success.
     pub(super) fn code(&self, code: CompletionCode) -> BmcError {
         match code {
             busy if busy.is_busy() => self.busy(busy),

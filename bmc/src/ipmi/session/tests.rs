@@ -1,4 +1,5 @@
-//! A conversation against a small BMC made of the same codecs, on a clock that only these tests move.
+//! Tests of `Conversation` against a small fake BMC that uses the same codecs, with a simulated
+//! clock.
 
 mod blades;
 mod hour;
@@ -51,7 +52,7 @@ struct Held {
     privilege: Privilege,
 }
 
-/// A BMC with one user, and knobs for how it misbehaves.
+/// A BMC with one user, and options for misbehaviour.
 struct FakeBmc {
     suites: Vec<CipherSuite>,
     username: &'static str,
@@ -65,16 +66,16 @@ struct FakeBmc {
     refuse_open: Option<RmcpStatus>,
     refuse_command: Option<CompletionCode>,
     needs_level_to_read: bool,
-    /// So many times it takes a right RAKP 3 for one with a wrong password.
+    /// How many times it rejects a correct RAKP 3 as a wrong password.
     mistakes: u32,
     resets: u32,
     opened: u32,
     closed: u32,
-    /// Every datagram that reached it.
+    /// The number of datagrams received.
     heard: u32,
-    /// The number of each request that it was to pass on. No blade answers.
+    /// The sequence numbers of the bridged requests that it received. No blade responds.
     bridged: Vec<u8>,
-    /// What it says to the `n`-th of them.
+    /// Returns the confirmation for the `n`-th bridged request, or `None` for no response.
     confirm: fn(usize) -> Option<CompletionCode>,
 }
 
@@ -328,7 +329,7 @@ impl FakeBmc {
     }
 }
 
-/// A conversation, its BMC, a clock, and what the network does to the `n`-th datagram.
+/// A conversation, its BMC, a simulated clock and a lossy network.
 struct World {
     conversation: Conversation,
     bmc: FakeBmc,
@@ -529,7 +530,8 @@ fn wrong_credentials_are_refused_at_once_and_named() {
     assert_eq!(world.read(), ON);
 }
 
-/// The BMC has proved in RAKP 2 that it knows the password, so it is not the password that it refuses in RAKP 4.
+/// RAKP 2 has proved that the BMC has the same password, so a refusal in RAKP 4 does not mean a
+/// wrong password.
 #[test]
 fn a_bmc_that_refuses_the_right_password_is_asked_once_more_and_bars_nobody() {
     let mut world = World::new(target());
@@ -610,7 +612,7 @@ fn a_reset_whose_answers_are_lost_runs_once_and_is_reported_unknown() {
         world.run(Job::Control(ControlAction::PowerUp)).map(drop),
         Ok(())
     );
-    // From here on the BMC hears us and we do not hear the BMC.
+    // From here on requests reach the BMC, but its responses are lost.
     let mut towards = false;
     world.lose = Box::new(move || {
         towards = !towards;
@@ -644,7 +646,8 @@ fn a_command_bound_to_a_session_leaves_in_no_other() {
     let off = Job::ControlIn(ControlAction::PowerDown, ids.bmc);
     assert_eq!(world.run(off).map(drop), Ok(()));
     assert!(!world.bmc.power_on);
-    // A successor ends the session; the late command is not heard, and no new session is opened for it.
+    // The next conductor closes the session. The BMC ignores the late command, and no new session
+    // is opened for it.
     world.bmc.sessions.clear();
     let on = Job::ControlIn(ControlAction::PowerUp, ids.bmc);
     assert!(matches!(world.run(on), Err(BmcError::Silent { .. })));
@@ -686,7 +689,7 @@ fn foreign_datagrams_change_nothing() {
                 .datagram(world.now, &packet, &mut io)
                 .err(),
         );
-        // A fresh sequence number does not help whoever lacks the key.
+        // A packet with a new sequence number is still rejected without the key.
         if packet_sequence(&packet) > 0 {
             forged[10] = 200;
             let packet = decode(&forged).unwrap();
@@ -717,7 +720,8 @@ fn packet_sequence(packet: &Packet<'_>) -> u32 {
 }
 
 proptest! {
-    /// Whatever is lost: the job ends in time, a reset never runs twice, and once the network heals all is well.
+    /// For any pattern of packet loss: the job ends in time, a reset never runs twice, and a read
+    /// succeeds once the loss stops.
     #[test]
     fn loss_never_doubles_a_reset(losses in proptest::collection::vec(any::<bool>(), 0..40), jobs in 1usize..6) {
         let mut world = World::new(target());
@@ -739,7 +743,7 @@ proptest! {
         prop_assert_eq!(world.read(), ON);
     }
 
-    /// A BMC that sends anything at all at any stage gets a conversation that ends in time.
+    /// A conversation ends by its deadline, whatever the BMC sends at any stage.
     #[test]
     fn arbitrary_answers_end_in_time(payloads in proptest::collection::vec(
         (0u8..0x40, proptest::collection::vec(any::<u8>(), 0..64)), 0..30)) {

@@ -1,25 +1,27 @@
-//! How long to wait for an answer before asking again: a round-trip estimate per BMC with exponential back-off,
-//! after RFC 6298 §2.
+//! Retransmission timeouts: a round-trip estimate per BMC with exponential backoff, after RFC 6298
+//! §2.
 
 use std::time::Duration;
 
-/// Wait for the first answer of a BMC that was never heard. Most answer within a few milliseconds.
+/// Timeout for a BMC without a round-trip estimate. Most BMCs respond within a few milliseconds.
 pub(super) const FIRST: Duration = Duration::from_millis(600);
-/// Never ask again sooner. A BMC that answers in 1 ms is still allowed a pause of its one small processor.
+/// Minimum timeout. Even a BMC that usually responds in 1 ms can stall briefly, as it has one small
+/// processor.
 const MIN: Duration = Duration::from_millis(250);
-/// Back-off ends here; a call of a few seconds should still get several sends.
+/// Maximum backoff, so that a call of a few seconds still gets several sends.
 const MAX: Duration = Duration::from_secs(2);
-/// A BMC that is known to be slower than [`MAX`] gets up to so much: some carry out each repeated packet, one after another,
-/// and would never come to the end. No call lasts much longer.
+/// Maximum timeout for a BMC that is known to be slower than [`MAX`]. Some BMCs process every
+/// retransmission in turn, and would never catch up with shorter timeouts. No call lasts much
+/// longer than this.
 const SLOWEST: Duration = Duration::from_secs(10);
 /// Doublings after which [`MAX`] is reached from any start.
 const DOUBLINGS_MAX: u32 = 4;
 
-/// Least wait for an answer to a key exchange message. OpenBMC checks the password before it answers, which takes 200 ms, and more
-/// than a second under load (openbmc-test-automation issue 2111).
+/// Minimum timeout for a key exchange message. OpenBMC checks the password before it responds,
+/// which takes 200 ms, and more than a second under load (openbmc-test-automation issue 2111).
 const EXCHANGE_MIN: Duration = Duration::from_secs(2);
-/// Logins that begin in vain before the next one is given twice as long. Two lost packets are likelier than a BMC that was quick
-/// before and needs so long now.
+/// The key exchange timeout doubles after this many unanswered logins. Two lost packets are
+/// likelier than a fast BMC that has suddenly become this slow.
 const EXCHANGES_ALIKE: u32 = 2;
 
 /// Smoothed round-trip time and its variation.
@@ -29,8 +31,9 @@ pub(super) struct Timing {
 }
 
 impl Timing {
-    /// Takes note of a round trip, counted from the first send. That is too long where a packet was lost, and wears off. To leave
-    /// such round trips out (RFC 6298 §3) would mean never to learn that a BMC is slow.
+    /// Records a round trip, measured from the first send. This overestimates if a packet was lost,
+    /// but the error decays. Ignoring such samples (RFC 6298 §3) would mean never learning that a
+    /// BMC is slow.
     pub(super) fn observe(&mut self, round_trip: Duration) {
         self.estimate = Some(match self.estimate {
             None => (round_trip, round_trip / 2),
@@ -44,7 +47,7 @@ impl Timing {
         });
     }
 
-    /// By when an answer is overdue, if one has ever come.
+    /// Returns the time after which a response is overdue, or `None` if there is no estimate yet.
     fn overdue(&self) -> Option<Duration> {
         self.estimate
             .map(|(smoothed, variation)| smoothed + variation * 4)
@@ -59,7 +62,8 @@ impl Timing {
         first.saturating_mul(1 << doublings).min(first.max(MAX))
     }
 
-    /// How long to wait for the answer to a key exchange message in the `begun`-th login in a row (counted from 1).
+    /// Returns the timeout for a key exchange message in the `begun`-th consecutive login (counted
+    /// from 1).
     pub(super) fn exchange_wait(&self, begun: u32) -> Duration {
         let first = self.overdue().unwrap_or_default();
         let doublings = begun.saturating_sub(1) / EXCHANGES_ALIKE;

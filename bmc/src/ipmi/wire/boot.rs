@@ -1,18 +1,18 @@
-//! Boot options (§28.12 Set System Boot Options, §28.13 Get System Boot Options, table 28-14): which device, for how long,
-//! in which mode.
+//! Boot options (§28.12 Set System Boot Options, §28.13 Get System Boot Options, table 28-14):
+//! which device, for how long, in which mode.
 
 use super::WireError;
 use super::reader::Reader;
 use baton_model::machine::{BootDevice, BootMode, BootOrder, BootState};
 
-/// Parameter 3: which events make the BMC forget the boot flags.
+/// Parameter 3: which events make the BMC clear the boot flags.
 const VALID_BIT_CLEARING: u8 = 3;
 /// Parameter 5: the boot flags.
 pub const BOOT_FLAGS: u8 = 5;
 /// Parameter 3, bit 3: the flags stay although no power command follows within 60 s.
 const KEEP_WITHOUT_COMMAND: u8 = 0x08;
 
-/// Parameter 5, data 1: the flags mean something.
+/// Parameter 5, data 1: the flags are valid.
 const VALID: u8 = 0x80;
 /// Parameter 5, data 1: for all future boots, not the next one only.
 const PERSISTENT: u8 = 0x40;
@@ -31,15 +31,16 @@ const SELECTORS: [(BootDevice, u8); 5] = [
 /// A boot option as it is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum BootOption {
-    /// Do not forget the boot flags after a minute.
+    /// Disables the timeout that clears the boot flags after a minute.
     Keep,
-    /// The boot flags: data 1 and data 2 of parameter 5. The others are zero, which leaves the firmware as it is.
+    /// The boot flags: data 1 and data 2 of parameter 5. The others are zero, which leaves the
+    /// firmware as it is.
     Flags([u8; 2]),
 }
 
 impl BootOption {
-    /// The flags for this order; `None` for a device that IPMI has no selector for. `uefi_disk` is the maker's own selector
-    /// of a disk with UEFI, where it has one.
+    /// The flags for this order; `None` for a device that IPMI has no selector for. `uefi_disk` is
+    /// the maker's own selector of a disk with UEFI, where it has one.
     #[must_use]
     pub fn flags(order: BootOrder, uefi_disk: Option<u8>) -> Option<Self> {
         let own =
@@ -61,7 +62,7 @@ impl BootOption {
         Some(Self::Flags([first, selector << 2]))
     }
 
-    /// Request data, and how much of it counts.
+    /// Returns a buffer with the request data, and the length of the data.
     #[must_use]
     pub const fn data(self) -> ([u8; 6], usize) {
         match self {

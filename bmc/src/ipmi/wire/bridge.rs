@@ -1,6 +1,8 @@
-//! Bridged requests: a request inside one Send Message for each controller that passes it on (§6.13, §22.7).
+//! Bridged requests: a request is wrapped in one Send Message for each controller that forwards it
+//! (§6.13, §22.7).
 //!
-//! Each of them confirms its Send Message. The answer of the target comes inside such a confirmation, or later by itself.
+//! Each of these controllers confirms its Send Message. The response of the target arrives inside
+//! such a confirmation, or later as a separate message.
 
 use super::code::CompletionCode;
 use super::message::{BMC_ADDRESS, NetFn, Request, Response};
@@ -8,9 +10,9 @@ use super::{Encode, WireError};
 use baton_model::driver::ipmi::Bridge;
 
 const SEND_MESSAGE: u8 = 0x34;
-/// Beside the channel: the controller is to route the answer back.
+/// Flag in the channel byte: the controller must route the response back.
 const TRACK_REQUEST: u8 = 0x40;
-/// Where a response names its sender.
+/// Offset of the sender's address in a response.
 const RESPONDER_AT: usize = 3;
 
 /// A request for the target of a bridge.
@@ -40,16 +42,17 @@ impl Encode for Bridged<'_> {
     }
 }
 
-/// Whether a response is from a controller on the way, and not from the target.
+/// Whether a response is from an intermediate controller, and not from the target.
 #[must_use]
 pub fn is_confirmation(response: &Response<'_>) -> bool {
     (response.netfn, response.command) == (NetFn::APP, SEND_MESSAGE)
 }
 
-/// The innermost response of a message, with the sequence number of the outermost: bridges number their requests themselves.
+/// Returns the innermost response of a message, with the sequence number of the outermost, because
+/// bridges renumber the requests that they forward.
 ///
 /// # Errors
-/// It is malformed, or from a controller that is not on the way.
+/// The message is malformed, or is from a controller that is not on the route.
 pub fn innermost(bridge: Bridge, mut bytes: &[u8]) -> Result<Response<'_>, WireError> {
     let sequence = Response::decode(bytes)?.sequence;
     loop {

@@ -1,4 +1,5 @@
-//! The two families of result codes: completion codes of IPMI messages and status codes of RMCP+ and RAKP.
+//! The two families of result codes: completion codes of IPMI messages and status codes of RMCP+
+//! and RAKP.
 
 use std::fmt;
 
@@ -31,7 +32,8 @@ impl CompletionCode {
     pub const INVALID_FIELD: Self = Self(0xCC);
     /// Cannot execute duplicated request.
     pub const DUPLICATE: Self = Self(0xCF);
-    /// Command response could not be provided: SDR repository in update mode, device in firmware update mode.
+    /// Command response could not be provided: SDR repository in update mode, device in firmware
+    /// update mode.
     pub const FIRMWARE_UPDATE: Self = Self(0xD1);
     /// Command response could not be provided: BMC initialization in progress.
     pub const INITIALIZING: Self = Self(0xD2);
@@ -42,7 +44,7 @@ impl CompletionCode {
     /// Unspecified error.
     pub const UNSPECIFIED: Self = Self(0xFF);
 
-    /// Whether the BMC says "not now": asking again later makes sense.
+    /// Whether the failure is temporary, so that a later retry may succeed.
     #[must_use]
     pub const fn is_busy(self) -> bool {
         matches!(
@@ -55,7 +57,8 @@ impl CompletionCode {
         )
     }
 
-    /// The specification's words, as `ipmitool` users know them; empty for codes it does not name.
+    /// Returns the description from the specification, as `ipmitool` prints it; empty for codes
+    /// that it does not name.
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self.0 {
@@ -137,7 +140,7 @@ impl RmcpStatus {
     pub const UNAUTHORIZED_NAME: Self = Self(0x0D);
     /// Unauthorized GUID.
     pub const UNAUTHORIZED_GUID: Self = Self(0x0E);
-    /// Invalid integrity check value: what a BMC says in RAKP 4 to a wrong password.
+    /// Invalid integrity check value: the status in RAKP 4 for a wrong password.
     pub const INVALID_CHECK_VALUE: Self = Self(0x0F);
     /// Invalid confidentiality algorithm.
     pub const INVALID_CONFIDENTIALITY: Self = Self(0x10);
@@ -146,8 +149,8 @@ impl RmcpStatus {
     /// Illegal or unrecognized parameter.
     pub const ILLEGAL_PARAMETER: Self = Self(0x12);
 
-    /// Whether a different cipher suite may fare better. `invalid role` is among them because some BMCs answer it to
-    /// a suite that the asked privilege level may not use; Ironic treats it alike.
+    /// Whether a different cipher suite may succeed. `invalid role` is included because some BMCs
+    /// return it for a suite that the requested privilege level may not use; Ironic does the same.
     #[must_use]
     pub const fn is_cipher_refusal(self) -> bool {
         matches!(
@@ -163,13 +166,13 @@ impl RmcpStatus {
         )
     }
 
-    /// Whether the BMC merely has no room.
+    /// Whether the BMC only lacks the resources for another session.
     #[must_use]
     pub const fn is_busy(self) -> bool {
         matches!(self, Self::NO_RESOURCES | Self::NO_RESOURCES_FOR_ROLE)
     }
 
-    /// The words that `ipmitool` prints, which operators search for and Ironic matches.
+    /// Returns the text that `ipmitool` prints, which operators search for and Ironic matches.
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self.0 {

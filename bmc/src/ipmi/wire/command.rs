@@ -1,7 +1,7 @@
-//! The commands that baton sends and its simulator answers, typed in both directions.
+//! Types for the commands that baton sends and its simulator handles, and for their responses.
 //!
-//! Response types decode what a BMC sends and encode what the simulator sends. Decoders take longer answers than the
-//! specification asks for (vendors append) and refuse shorter ones.
+//! Response types decode what a BMC sends and encode what the simulator sends. Decoders accept
+//! responses that are longer than specified (vendors append data) and reject shorter ones.
 
 use super::WireError;
 use super::boot::{BOOT_FLAGS, BootOption};
@@ -55,7 +55,8 @@ pub enum ControlAction {
     HardReset,
     /// 4h: pulse diagnostic interrupt (NMI).
     PulseDiagnostic,
-    /// 5h: soft shutdown by emulating a fatal overtemperature; most systems raise an ACPI power button press.
+    /// 5h: soft shutdown by emulating a fatal overtemperature; most systems raise an ACPI power
+    /// button press.
     SoftShutdown,
 }
 
@@ -88,14 +89,14 @@ impl ControlAction {
     }
 }
 
-/// A request, by meaning.
+/// A typed IPMI request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
     /// Get Channel Authentication Capabilities (§22.13). Needs no session.
     GetAuthCapabilities {
         /// Channel number; Eh is "this channel".
         channel: u8,
-        /// Privilege level that will be asked for.
+        /// Privilege level that will be requested.
         privilege: Privilege,
         /// Asks for the RMCP+ data as well.
         extended: bool,
@@ -104,7 +105,7 @@ pub enum Command {
     GetCipherSuites {
         /// Channel number.
         channel: u8,
-        /// Which 16 bytes of the list.
+        /// Index of the 16-byte block of the list to return.
         index: u8,
     },
     /// Get Session Challenge, IPMI 1.5 (§22.16). Needs no session.
@@ -129,7 +130,8 @@ pub enum Command {
     SetPrivilege(Privilege),
     /// Get Session Privilege Level: Set with 0, which leaves it as it is (§22.18).
     GetPrivilege,
-    /// Close Session (§22.19), by the BMC's session id; not only one's own.
+    /// Close Session (§22.19), by the BMC-side session id. It can also close another client's
+    /// session.
     CloseSession(u32),
     /// Get Device ID (§20.1).
     GetDeviceId,
@@ -143,7 +145,7 @@ pub enum Command {
     SetBootOption(BootOption),
     /// Get System Boot Options (§28.13) for the boot flags.
     GetBootFlags,
-    /// Anything else, as a user wrote it.
+    /// Any other command, as raw bytes.
     Raw(RawCommand),
 }
 
@@ -160,10 +162,10 @@ const CHASSIS_CONTROL: u8 = 0x02;
 const SET_BOOT_OPTIONS: u8 = 0x08;
 const GET_BOOT_OPTIONS: u8 = 0x09;
 
-/// The data of the longest request here, a raw one. Activate Session has 22 bytes.
+/// Maximum length of request data, which is that of a raw command. Activate Session has 22 bytes.
 pub const REQUEST_DATA_MAX: usize = RAW_DATA_MAX;
 
-/// Request data in place, so that no command allocates.
+/// Request data in a fixed-size buffer, so that no command allocates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestData {
     bytes: [u8; REQUEST_DATA_MAX],
@@ -280,10 +282,11 @@ impl Command {
         }
     }
 
-    /// Reads a request as a BMC does.
+    /// Decodes a request on the BMC side.
     ///
     /// # Errors
-    /// The completion code that a BMC answers: unknown command, data too short, a field with an impossible value.
+    /// The completion code that a BMC returns: unknown command, data too short, or a field with an
+    /// invalid value.
     pub fn decode(netfn: NetFn, number: u8, data: &[u8]) -> Result<Self, CompletionCode> {
         let mut reader = Reader::new(data, "request data");
         let short = |_: WireError| CompletionCode::LENGTH_INVALID;
@@ -348,12 +351,12 @@ impl Command {
 /// Response to Get Channel Authentication Capabilities (§22.13, table 22-15).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuthCapabilities {
-    /// Channel number that was meant.
+    /// Number of the channel that the response describes.
     pub channel: u8,
     /// Bit per IPMI 1.5 authentication type: bit `n` is type number `n`.
     pub auth_types: u8,
-    /// Login options: bit 5 K_G is set, bit 4 no per-message authentication, bit 3 no user level authentication,
-    /// bit 2 named users, bit 1 null users, bit 0 anonymous login.
+    /// Login options: bit 5 K_G is set, bit 4 no per-message authentication, bit 3 no user level
+    /// authentication, bit 2 named users, bit 1 null users, bit 0 anonymous login.
     pub login: u8,
     /// The channel speaks IPMI 2.0 RMCP+.
     pub rmcp_plus: bool,
@@ -509,7 +512,8 @@ pub struct ChassisStatus {
 }
 
 impl ChassisStatus {
-    /// `Critical` if it names a fault. Without one nothing is known: a BMC need not set these flags.
+    /// Returns `Critical` if a fault flag is set. Otherwise the health is unknown, because a BMC
+    /// need not set these flags.
     #[must_use]
     pub fn health(&self) -> Option<Health> {
         (self.overload || self.power_fault || self.drive_fault || self.cooling_fault)
@@ -579,7 +583,8 @@ pub struct DeviceId {
 }
 
 impl DeviceId {
-    /// The response data: the eleven mandatory bytes. IPMI version 2.0; SEL, SDR, sensor and chassis device bits.
+    /// The response data: the eleven mandatory bytes. IPMI version 2.0; SEL, SDR, sensor and
+    /// chassis device bits.
     #[must_use]
     pub const fn encode(&self) -> [u8; 11] {
         let [m0, m1, m2, _] = self.manufacturer.to_le_bytes();

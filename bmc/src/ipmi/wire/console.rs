@@ -1,25 +1,26 @@
-//! What a packet of the serial console carries (serial over LAN, §15.9).
+//! The payload of a serial console packet (serial over LAN, §15.9).
 
 use super::reader::Reader;
 use super::{Encode, WireError};
 
-/// A bit of the status of a BMC (table 15-2).
+/// Status bit from the BMC: the console was deactivated (table 15-2).
 const DEACTIVATED: u8 = 0x10;
-/// Another one: not all characters were taken.
+/// Status bit from the BMC: not all characters were accepted.
 const NACK: u8 = 0x40;
 
-/// Characters from one side, the receipt for those of the other, or both.
+/// Characters from the sender, an acknowledgement (`receipt`) of the other side's characters, or
+/// both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConsolePacket<'a> {
-    /// Its number, 1 to 15; 0 if it is only a receipt.
+    /// The packet's sequence number, 1 to 15; 0 if it is only an acknowledgement.
     pub number: u8,
-    /// The number of the packet that it is a receipt for, or 0.
+    /// The number of the packet that this one acknowledges, or 0.
     pub receipt: u8,
-    /// How many characters of that packet were taken.
+    /// How many characters of the acknowledged packet were accepted.
     pub accepted: u8,
-    /// The BMC has no room for the others now.
+    /// The BMC cannot accept the remaining characters now.
     pub is_full: bool,
-    /// The BMC has closed the console, for instance because somebody else took it.
+    /// The BMC has closed the console, for instance because another session took it over.
     pub is_over: bool,
     /// The characters.
     pub text: &'a [u8],

@@ -1,5 +1,6 @@
-//! Cryptography of RMCP+ sessions for cipher suites 3 and 17: key exchange codes, session keys, sealing and opening
-//! of packets (§13.28 to §13.32), and the authentication codes of IPMI 1.5 (§22.17.1).
+//! Cryptography of RMCP+ sessions for cipher suites 3 and 17: key exchange codes, session keys,
+//! sealing and opening of packets (§13.28 to §13.32), and the authentication codes of IPMI 1.5
+//! (§22.17.1).
 
 use super::packet::{Packet20, PayloadType, RMCP_HEADER, begin_v20, patch_length};
 use super::rakp::Algorithms;
@@ -15,20 +16,21 @@ use zeroize::{Zeroize, Zeroizing};
 
 pub use baton_model::driver::ipmi::CipherSuite;
 
-/// AES-CBC-128 works on blocks of 16 bytes and starts with as many of initialisation vector (§13.29.2).
+/// AES-CBC-128 works on blocks of 16 bytes and starts with as many of initialisation vector
+/// (§13.29.2).
 const BLOCK: usize = 16;
 /// "Const 1" and "Const 2" of §13.32 are 20 bytes long whatever the hash.
 const KEY_CONSTANT: usize = 20;
-/// The next header field always says RMCP (§13.28, table 13-8).
+/// The value of the "next header" field, which is always RMCP (§13.28, table 13-8).
 const NEXT_HEADER: u8 = 0x07;
 
-/// What baton needs to know about a cipher suite (table 22-20).
+/// The parameters of a cipher suite (table 22-20).
 pub trait SuiteFacts: Sized {
-    /// The number operators write.
+    /// Returns the cipher suite id, as operators configure it.
     fn number(self) -> u8;
-    /// The proposal that stands for it.
+    /// Returns the algorithms of the suite, as proposed in an Open Session Request.
     fn algorithms(self) -> Algorithms;
-    /// The suite that a proposal stands for, if baton speaks it.
+    /// Returns the suite with these algorithms, if baton supports it.
     fn from_algorithms(algorithms: Algorithms) -> Option<Self>;
     /// Length of the codes in RAKP 2 and RAKP 3.
     fn exchange_code_len(self) -> usize;
@@ -122,7 +124,7 @@ impl Keyed {
     }
 }
 
-/// The result of a keyed hash, possibly cut to the length its use asks for.
+/// The result of a keyed hash, possibly truncated to the length that its use requires.
 #[derive(Clone)]
 pub struct Code {
     bytes: [u8; 32],
@@ -163,7 +165,8 @@ impl Drop for Code {
     }
 }
 
-/// The public part of a key exchange: all that both sides hash (§13.31). The password and K_G are arguments.
+/// The public part of a key exchange: all that both sides hash (§13.31). The password and K_G are
+/// arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exchange<'a> {
     /// The suite in use.
@@ -192,7 +195,8 @@ impl Exchange<'_> {
         ]
     }
 
-    /// Key exchange authentication code of RAKP 2: `HMAC_KUID(SID_M, SID_C, R_M, R_C, GUID_C, Role, Len, Name)`.
+    /// Key exchange authentication code of RAKP 2: `HMAC_KUID(SID_M, SID_C, R_M, R_C, GUID_C, Role,
+    /// Len, Name)`.
     #[must_use]
     pub fn rakp2_code(&self, password: &[u8]) -> Code {
         Keyed::new(self.suite, key_bytes(password)).digest(&[
@@ -217,7 +221,8 @@ impl Exchange<'_> {
         ])
     }
 
-    /// The session's keys. `kg` is the BMC key K_G; without one the password takes its place (§13.31, §13.32).
+    /// The session's keys. `kg` is the BMC key K_G; without one the password takes its place
+    /// (§13.31, §13.32).
     #[must_use]
     pub fn session_keys(&self, password: &[u8], kg: Option<&[u8]>) -> SessionKeys {
         let secret = kg.filter(|kg| kg.iter().any(|byte| *byte != 0));
@@ -248,15 +253,17 @@ impl Exchange<'_> {
     }
 }
 
-/// Passwords and K_G are 20 bytes, padded with zeros; HMAC pads with zeros anyway, so only the cut is left to do.
+/// Truncates a password or K_G to 20 bytes. The specified zero padding is not needed, because HMAC
+/// pads with zeros anyway.
 fn key_bytes(key: &[u8]) -> &[u8] {
     key.get(..KEY_MAX).unwrap_or(key)
 }
 
-/// What a finished key exchange yields.
+/// The result of a finished key exchange.
 #[derive(Clone)]
 pub struct SessionKeys {
-    /// Integrity check value of RAKP 4: `HMAC_SIK(R_M, SID_C, GUID_C)`, cut to the suite's length (§13.28.1).
+    /// Integrity check value of RAKP 4: `HMAC_SIK(R_M, SID_C, GUID_C)`, cut to the suite's length
+    /// (§13.28.1).
     pub check: Code,
     /// Keys for the packets of the session.
     pub traffic: TrafficKeys,
@@ -271,13 +278,14 @@ pub struct TrafficKeys {
 }
 
 impl TrafficKeys {
-    /// The suite they belong to.
+    /// Returns the cipher suite of these keys.
     #[must_use]
     pub const fn suite(&self) -> CipherSuite {
         self.suite
     }
 
-    /// Appends an encrypted and signed packet. `session` is the receiver's id; `iv` must be unpredictable.
+    /// Appends an encrypted and signed packet. `session` is the receiver's id; `iv` must be
+    /// unpredictable.
     pub fn seal<B: Encode + ?Sized>(
         &self,
         out: &mut Vec<u8>,
@@ -293,7 +301,8 @@ impl TrafficKeys {
         out.extend_from_slice(&iv);
         let clear_at = out.len();
         body.encode(out);
-        // Confidentiality trailer: 01, 02, 03 … up to a full block, then the pad length (§13.29, table 13-20).
+        // Confidentiality trailer: 01, 02, 03 … up to a full block, then the pad length (§13.29,
+        // table 13-20).
         let clear = out.len().saturating_sub(clear_at);
         let pad = BLOCK.wrapping_sub(clear.wrapping_add(1) % BLOCK) % BLOCK;
         let pad = u8::try_from(pad).unwrap_or(0);
@@ -306,7 +315,8 @@ impl TrafficKeys {
         }
         let payload = out.len().saturating_sub(payload_at);
         patch_length(out, length_at, payload);
-        // Integrity trailer: FFh up to a multiple of four with the two bytes that follow (§13.28, table 13-8).
+        // Integrity trailer: FFh up to a multiple of four with the two bytes that follow (§13.28,
+        // table 13-8).
         let covered_at = start.saturating_add(RMCP_HEADER.len());
         let covered = out.len().saturating_sub(covered_at);
         let pad = 4usize.wrapping_sub(covered.wrapping_add(2) % 4) % 4;
@@ -320,11 +330,11 @@ impl TrafficKeys {
         out.extend_from_slice(code.as_bytes());
     }
 
-    /// Checks a packet's integrity and puts its decrypted payload into `clear`, which is emptied first.
+    /// Checks a packet's integrity and puts its decrypted payload into `clear`, which is emptied
+    /// first.
     ///
-    /// # Errors
-    /// Unsigned or cleartext packets (a session of these suites has none, §13.28, §13.29), a wrong code, wrong
-    /// padding, a ciphertext that is not whole blocks.
+    /// # Errors Unsigned or cleartext packets (a session of these suites has none, §13.28, §13.29),
+    /// a wrong code, wrong padding, a ciphertext that is not whole blocks.
     pub fn open(&self, packet: &Packet20<'_>, clear: &mut Vec<u8>) -> Result<(), WireError> {
         clear.clear();
         if !packet.authenticated || !packet.encrypted {
@@ -365,7 +375,8 @@ impl TrafficKeys {
     }
 }
 
-/// Takes the confidentiality trailer away after checking it (§13.29: the receiver should check the pad bytes).
+/// Takes the confidentiality trailer away after checking it (§13.29: the receiver should check the
+/// pad bytes).
 fn strip_pad(clear: &mut Vec<u8>) -> Result<(), WireError> {
     let pad = clear.pop().ok_or(WireError::Padding)?;
     let keep = clear
@@ -383,7 +394,7 @@ fn strip_pad(clear: &mut Vec<u8>) -> Result<(), WireError> {
     Ok(())
 }
 
-/// A password or user name as IPMI 1.5 wants it: 16 bytes, zero-padded.
+/// Pads a password or user name with zeros to the 16 bytes of IPMI 1.5.
 #[must_use]
 pub fn fixed16(bytes: &[u8]) -> [u8; 16] {
     let mut fixed = [0; 16];
@@ -393,8 +404,8 @@ pub fn fixed16(bytes: &[u8]) -> [u8; 16] {
     fixed
 }
 
-/// The multi-session authentication code with MD5: `MD5(password, session id, message, sequence, password)`
-/// (§22.17.1, table 22-22).
+/// The multi-session authentication code with MD5: `MD5(password, session id, message, sequence,
+/// password)` (§22.17.1, table 22-22).
 #[must_use]
 pub fn md5_code(password: &[u8], session: u32, sequence: u32, message: &[u8]) -> [u8; 16] {
     let password = Zeroizing::new(fixed16(password));

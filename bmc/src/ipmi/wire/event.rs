@@ -1,4 +1,4 @@
-//! The System Event Log (§31), and what its records (§32) say in words.
+//! The System Event Log (§31), and the conversion of its records (§32) to text.
 
 use super::sensor::{SPECIFIC, THRESHOLD, is_own};
 use crate::mark::mark_of;
@@ -6,7 +6,7 @@ use baton_model::ids::WallMs;
 use baton_model::machine::Health::{self, Critical, Ok as Fine, Warning};
 use baton_model::machine::LogEntry;
 
-/// Get SEL Info (§31.2). Like the following ones, it is of the network function for storage.
+/// Get SEL Info (§31.2). This and the following commands belong to the Storage network function.
 pub const GET_SUMMARY: u8 = 0x40;
 /// Reserve SEL (§31.4).
 pub const RESERVE_LOG: u8 = 0x42;
@@ -16,16 +16,17 @@ pub const GET_ENTRY: u8 = 0x43;
 pub const CLEAR: u8 = 0x47;
 /// The type of a record that the standard defines.
 pub const STANDARD: u8 = 0x02;
-/// Records from this type on have no time.
+/// Records of this type and higher have no timestamp.
 const TIMELESS: u8 = 0xE0;
-/// Times up to here count from the start of the BMC (§37.1).
+/// Timestamps up to this value are relative to the start of the BMC (§37.1).
 const UPTIME_MAX: u32 = 0x2000_0000;
 const MEMORY: u8 = 0x0C;
 
-/// One record: id, type, time, sender, version, sensor type, sensor number, event type, three bytes of data.
+/// One record: id, type, time, sender, version, sensor type, sensor number, event type, three bytes
+/// of data.
 pub type Record = [u8; 16];
 
-/// What a record says.
+/// Converts a record into a log entry.
 #[must_use]
 pub fn entry(record: &Record, controller: u8) -> LogEntry {
     let [_, _, content @ ..] = *record;
@@ -68,7 +69,7 @@ fn words([sensor_type, number, event_type, data @ ..]: [u8; 6]) -> (Health, Stri
     (severity, format!("{subject} #{number:#04x}: {what}{end}"))
 }
 
-/// Table 42-3.
+/// Returns the name of a sensor type (table 42-3).
 const fn subject(sensor_type: u8) -> Option<&'static str> {
     Some(match sensor_type {
         0x01 => "Temperature",
@@ -93,8 +94,9 @@ const fn subject(sensor_type: u8) -> Option<&'static str> {
     })
 }
 
-/// The events of a sensor by their offset (tables 42-2 and 42-3). IPMI gives them no severity. Critical is what stops a machine or
-/// needs a repair, and nothing that an instance causes in its usual life.
+/// Returns the events of a sensor, indexed by their offset (tables 42-2 and 42-3). IPMI defines no
+/// severities. Here an event is critical if it stops the machine or needs a repair; nothing that an
+/// instance causes in normal operation is critical.
 #[rustfmt::skip]
 const fn events(event_type: u8, sensor_type: u8) -> &'static [(Health, &'static str)] {
     match (event_type, sensor_type) {

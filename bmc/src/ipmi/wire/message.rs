@@ -1,4 +1,5 @@
-//! The IPMI message inside a LAN packet: addresses, network function, sequence number, two checksums (§13.8).
+//! The IPMI message inside a LAN packet: addresses, network function, sequence number, two
+//! checksums (§13.8).
 
 use super::code::CompletionCode;
 use super::reader::Reader;
@@ -33,7 +34,7 @@ pub struct Request<'a> {
     pub netfn: NetFn,
     /// Logical unit of the responder, 0..3.
     pub lun: u8,
-    /// Six-bit number that pairs the response with it.
+    /// Six-bit number that matches the response to the request.
     pub sequence: u8,
     /// Requester's address, [`CONSOLE_ADDRESS`] from us.
     pub requester: u8,
@@ -56,7 +57,7 @@ pub struct Response<'a> {
     pub requester: u8,
     /// Command number of the request.
     pub command: u8,
-    /// How it went.
+    /// The completion code.
     pub code: CompletionCode,
     /// Data after the completion code.
     pub data: &'a [u8],
@@ -105,7 +106,7 @@ impl Encode for Request<'_> {
 }
 
 impl<'a> Request<'a> {
-    /// Appends the request to the controller at this address.
+    /// Appends the request to `out`, addressed to the controller `responder`.
     pub(super) fn encode_for(&self, responder: u8, out: &mut Vec<u8>) {
         frame(
             out,

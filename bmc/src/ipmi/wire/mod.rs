@@ -1,11 +1,12 @@
-//! Bytes of IPMI over LAN, in both directions: RMCP, IPMI 1.5 and RMCP+ session headers, the RAKP exchange, IPMI
-//! messages, and the cryptography of cipher suites 3 and 17.
+//! Encoding and decoding of IPMI over LAN: RMCP, IPMI 1.5 and RMCP+ session headers, the RAKP
+//! exchange, IPMI messages, and the cryptography of cipher suites 3 and 17.
 //!
-//! Pure: no I/O, no clock, no chance (randoms and initialisation vectors are arguments). The client and the
-//! simulator use the same code. The one invariant: **every decoder is total**. Whatever a datagram holds, the
-//! answer is a value or a [`WireError`]; hence indexing and unchecked arithmetic are denied in this folder.
+//! This module is pure: no I/O, no clock and no randomness (random numbers and initialisation
+//! vectors are arguments). The client and the simulator use the same code. Invariant: **no decoder
+//! panics**. For any datagram, the result is a value or a [`WireError`]; hence indexing and
+//! unchecked arithmetic are denied in this folder.
 //!
-//! Sections are those of the IPMI 2.0 specification, revision 1.1.
+//! Section numbers refer to the IPMI 2.0 specification, revision 1.1.
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
@@ -30,14 +31,14 @@ pub mod window;
 pub const USERNAME_MAX: usize = 16;
 /// Longest password and longest K_G (§13.31: K_UID and K_G are 20 bytes, zero-padded).
 pub const KEY_MAX: usize = 20;
-/// Longest datagram that is looked at. IPMI messages of a LAN session are below 300 bytes; what is longer is no
-/// answer to anything baton or a BMC asks.
+/// Maximum length of an accepted datagram. IPMI messages of a LAN session are below 300 bytes, so a
+/// longer datagram cannot be a valid message.
 pub const DATAGRAM_MAX: usize = 1024;
 
-/// Why bytes are not what they should be. Carries no bytes of the datagram: it may reach logs.
+/// A decoding error. It contains no bytes of the datagram, because it may be logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// Shorter than the layout asks for.
+    /// The data is shorter than the layout requires.
     #[error("the {0} is cut short")]
     Truncated(&'static str),
     /// A field has a value that its layout does not allow.

@@ -1,12 +1,14 @@
-//! The datagram's outside: the RMCP header, then an IPMI 1.5 or RMCP+ session header (§13.1.3, §13.6).
+//! The outer layers of a datagram: the RMCP header, then an IPMI 1.5 or RMCP+ session header
+//! (§13.1.3, §13.6).
 //!
-//! [`decode`] takes a datagram apart without judging it; integrity and confidentiality of RMCP+ packets are checked
-//! by [`super::crypto::SessionKeys::open`], which alone knows the keys.
+//! [`decode`] parses a datagram without verifying it. Integrity and confidentiality of RMCP+
+//! packets are checked by [`super::crypto::SessionKeys::open`], which has the keys.
 
 use super::reader::Reader;
 use super::{DATAGRAM_MAX, Encode, WireError};
 
-/// Version 1.0, reserved, sequence number 255 (no RMCP acknowledge), class IPMI (§13.1.3, table 13-6).
+/// Version 1.0, reserved, sequence number 255 (no RMCP acknowledge), class IPMI (§13.1.3, table
+/// 13-6).
 pub const RMCP_HEADER: [u8; 4] = [0x06, 0x00, 0xFF, 0x07];
 /// RMCP class of ASF messages (presence ping).
 const RMCP_CLASS_ASF: u8 = 0x06;
@@ -30,7 +32,7 @@ pub enum AuthType {
     Md5,
     /// The password itself.
     Password,
-    /// Whatever the vendor likes.
+    /// A vendor-specific method.
     Oem,
 }
 
@@ -146,12 +148,12 @@ pub struct Packet20<'a> {
     pub sequence: u32,
     /// The payload, still encrypted if `encrypted`.
     pub payload: &'a [u8],
-    /// Everything from the authentication type to the end of the datagram: what the integrity code covers, and then
-    /// the code.
+    /// Everything from the authentication type to the end of the datagram: what the integrity code
+    /// covers, and then the code.
     pub(super) covered: &'a [u8],
 }
 
-/// A datagram taken apart.
+/// A parsed datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Packet<'a> {
     /// IPMI 1.5 format.
@@ -162,10 +164,11 @@ pub enum Packet<'a> {
     Asf(&'a [u8]),
 }
 
-/// Takes a datagram apart.
+/// Parses the headers of a datagram.
 ///
 /// # Errors
-/// Not RMCP, cut short, longer than [`DATAGRAM_MAX`], or with a length field that its bytes do not match.
+/// Not RMCP, truncated, longer than [`DATAGRAM_MAX`], or with a length field that does not match
+/// the data.
 pub fn decode(datagram: &[u8]) -> Result<Packet<'_>, WireError> {
     if datagram.len() > DATAGRAM_MAX {
         return Err(WireError::Malformed("datagram length"));
@@ -199,7 +202,8 @@ fn decode_v15(bytes: &[u8]) -> Result<Packet15<'_>, WireError> {
         AuthType::Md2 | AuthType::Md5 | AuthType::Password | AuthType::Oem => Some(reader.array()?),
     };
     let length = reader.u8()?;
-    // A legacy pad byte may follow the payload (§13.6, note on packet sizes), so more bytes are no error.
+    // A legacy pad byte may follow the payload (§13.6, note on packet sizes), so trailing bytes are
+    // allowed.
     let payload = reader.take(usize::from(length))?;
     Ok(Packet15 {
         auth,
@@ -233,7 +237,8 @@ fn decode_v20(covered: &[u8]) -> Result<Packet20<'_>, WireError> {
     })
 }
 
-/// Appends an RMCP+ packet outside of a session: session id and sequence number 0, no protection (§13.6).
+/// Appends an RMCP+ packet outside of a session: session id and sequence number 0, no protection
+/// (§13.6).
 pub fn encode_setup<B: Encode + ?Sized>(out: &mut Vec<u8>, kind: PayloadType, body: &B) {
     let length_at = begin_v20(out, kind, false, 0, 0);
     let start = out.len();
@@ -242,7 +247,7 @@ pub fn encode_setup<B: Encode + ?Sized>(out: &mut Vec<u8>, kind: PayloadType, bo
     patch_length(out, length_at, length);
 }
 
-/// Appends the RMCP and session headers; returns where the payload length stands.
+/// Appends the RMCP and session headers, and returns the offset of the payload length field.
 pub(super) fn begin_v20(
     out: &mut Vec<u8>,
     kind: PayloadType,
@@ -264,7 +269,8 @@ pub(super) fn begin_v20(
     length_at
 }
 
-/// Fills in the payload length. Payloads are bounded by [`DATAGRAM_MAX`] long before a `u16` ends.
+/// Fills in the payload length. It always fits a `u16`, because payloads are bounded by
+/// [`DATAGRAM_MAX`].
 pub(super) fn patch_length(out: &mut [u8], length_at: usize, length: usize) {
     let length = u16::try_from(length).unwrap_or(u16::MAX).to_le_bytes();
     if let Some(field) = out
@@ -275,8 +281,8 @@ pub(super) fn patch_length(out: &mut [u8], length_at: usize, length: usize) {
     }
 }
 
-/// Appends an IPMI 1.5 packet. `code` is computed from the finished message, so it is asked for last:
-/// it gets the encoded IPMI message and returns the authentication code, or `None` for [`AuthType::None`].
+/// Appends an IPMI 1.5 packet. `code` receives the encoded IPMI message and returns the
+/// authentication code; it is not called for [`AuthType::None`].
 pub fn encode_v15<B: Encode + ?Sized>(
     out: &mut Vec<u8>,
     auth: AuthType,

@@ -1,5 +1,5 @@
-//! The messages that open an RMCP+ session: Open Session Request and Response (§13.17, §13.18) and RAKP 1 to 4
-//! (§13.20 to §13.23). Layout only; the codes inside are computed in [`super::crypto`].
+//! The messages that open an RMCP+ session: Open Session Request and Response (§13.17, §13.18) and
+//! RAKP 1 to 4 (§13.20 to §13.23). Layout only; the codes inside are computed in [`super::crypto`].
 
 use super::code::RmcpStatus;
 use super::reader::Reader;
@@ -19,7 +19,8 @@ pub struct Algorithms {
     pub confidentiality: u8,
 }
 
-/// A payload of type `kind` is 8 bytes: kind, two reserved, length 8 (0 would mean "any"), algorithm, three reserved.
+/// A payload of type `kind` is 8 bytes: kind, two reserved, length 8 (0 would mean "any"),
+/// algorithm, three reserved.
 const ALGORITHM_PAYLOAD: u8 = 8;
 
 impl Algorithms {
@@ -54,13 +55,13 @@ impl Algorithms {
 /// RMCP+ Open Session Request (§13.17).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenRequest {
-    /// Pairs the response with it.
+    /// Message tag, which the response echoes.
     pub tag: u8,
     /// Highest privilege to allow, 0 for "as high as the algorithms permit".
     pub privilege: u8,
     /// Session id that the BMC shall put into packets to the console.
     pub console_id: u32,
-    /// The one proposal.
+    /// The proposed algorithms.
     pub algorithms: Algorithms,
 }
 
@@ -73,7 +74,7 @@ impl Encode for OpenRequest {
 }
 
 impl OpenRequest {
-    /// Reads it as a BMC does.
+    /// Decodes the request on the BMC side.
     ///
     /// # Errors
     /// Too short, or algorithm payloads out of order.
@@ -96,7 +97,7 @@ pub struct OpenGranted {
     pub bmc_id: u32,
     /// Highest privilege for the session.
     pub privilege: u8,
-    /// What was chosen.
+    /// The algorithms that the BMC chose.
     pub algorithms: Algorithms,
 }
 
@@ -105,9 +106,9 @@ pub struct OpenGranted {
 pub struct OpenResponse {
     /// Tag of the request.
     pub tag: u8,
-    /// The console's session id, echoed; 0 in a refusal that does not tell.
+    /// The console's session id, echoed; 0 in a refusal that omits it.
     pub console_id: u32,
-    /// The grant, or why not.
+    /// The granted session, or the error status.
     pub result: Result<OpenGranted, RmcpStatus>,
 }
 
@@ -130,7 +131,8 @@ impl Encode for OpenResponse {
 }
 
 impl OpenResponse {
-    /// Reads it as a console does. A refusal may end after the status: OpenIPMI's simulator sends no more.
+    /// Decodes the response on the client side. A refusal may end after the status, as that of
+    /// OpenIPMI's simulator does.
     ///
     /// # Errors
     /// Too short, or algorithm payloads out of order.
@@ -158,10 +160,10 @@ impl OpenResponse {
     }
 }
 
-/// RAKP Message 1 (§13.20): the console names itself.
+/// RAKP Message 1 (§13.20): the console sends its user name and random number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rakp1<'a> {
-    /// Pairs the answer with it.
+    /// Message tag, which the response echoes.
     pub tag: u8,
     /// The BMC's session id.
     pub bmc_id: u32,
@@ -186,7 +188,7 @@ impl Encode for Rakp1<'_> {
 }
 
 impl<'a> Rakp1<'a> {
-    /// Reads it as a BMC does.
+    /// Decodes the message on the BMC side.
     ///
     /// # Errors
     /// Too short, or a user name longer than [`USERNAME_MAX`].
@@ -227,7 +229,7 @@ pub struct Rakp2<'a> {
     pub tag: u8,
     /// The console's session id.
     pub console_id: u32,
-    /// The BMC's half, or why not.
+    /// The BMC's half of the key exchange, or the error status.
     pub result: Result<Rakp2Granted<'a>, RmcpStatus>,
 }
 
@@ -245,7 +247,7 @@ impl Encode for Rakp2<'_> {
 }
 
 impl<'a> Rakp2<'a> {
-    /// Reads it as a console does.
+    /// Decodes the message on the client side.
     ///
     /// # Errors
     /// Too short.
@@ -272,11 +274,12 @@ impl<'a> Rakp2<'a> {
 /// RAKP Message 3 (§13.22): the console proves that it knows the password, or gives up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rakp3<'a> {
-    /// Pairs the answer with it.
+    /// Message tag, which the response echoes.
     pub tag: u8,
     /// The BMC's session id.
     pub bmc_id: u32,
-    /// Key exchange authentication code, or the reason for giving up (which ends the half-open session).
+    /// Key exchange authentication code, or the reason for giving up (which ends the half-open
+    /// session).
     pub result: Result<&'a [u8], RmcpStatus>,
 }
 
@@ -290,7 +293,7 @@ impl Encode for Rakp3<'_> {
 }
 
 impl<'a> Rakp3<'a> {
-    /// Reads it as a BMC does.
+    /// Decodes the message on the BMC side.
     ///
     /// # Errors
     /// Too short.
@@ -317,7 +320,7 @@ pub struct Rakp4<'a> {
     pub tag: u8,
     /// The console's session id.
     pub console_id: u32,
-    /// Integrity check value, or why not.
+    /// The integrity check value, or the error status.
     pub result: Result<&'a [u8], RmcpStatus>,
 }
 
@@ -331,7 +334,7 @@ impl Encode for Rakp4<'_> {
 }
 
 impl<'a> Rakp4<'a> {
-    /// Reads it as a console does.
+    /// Decodes the message on the client side.
     ///
     /// # Errors
     /// Too short.

@@ -1,4 +1,5 @@
-//! A command as a user writes it: network function, number and data as bytes, the way `ipmitool raw` takes them.
+//! Raw commands: network function, command number and data as bytes, in the format of
+//! `ipmitool raw`.
 
 use super::message::NetFn;
 
@@ -58,10 +59,10 @@ impl RawCommand {
         }
     }
 
-    /// Reads bytes such as `0x00 0x01 0x02`: network function, command, data.
+    /// Parses bytes such as `0x00 0x01 0x02`: network function, command, data.
     ///
     /// # Errors
-    /// What is wrong with the text.
+    /// A message that describes the error in `text`.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut bytes = text.split_whitespace().map(|word| {
             let digits = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X"));

@@ -1,8 +1,10 @@
-//! A cursor over bytes that cannot run past their end. All decoders of this folder are written with it.
+//! A cursor over bytes that cannot run past their end. All decoders of this folder are written with
+//! it.
 
 use super::WireError;
 
-/// Reads from the front of a slice; every shortage becomes [`WireError::Truncated`] with the name given at the start.
+/// Reads from the front of a slice. Reading past the end returns [`WireError::Truncated`] with the
+/// name that was passed to `new`.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
     what: &'static str,

@@ -1,4 +1,5 @@
-//! Sensor data records (§43.1, §43.2), and what a reading means by its record (§35.14, §36.3).
+//! Sensor data records (§43.1, §43.2), and the conversion of a raw reading with its record (§35.14,
+//! §36.3).
 
 use super::message::BMC_ADDRESS;
 use baton_model::machine::{Health, Measure, Sensor, SensorId, SensorKind, Unit};
@@ -7,9 +8,9 @@ use baton_model::machine::{Health, Measure, Sensor, SensorId, SensorKind, Unit};
 pub const GET_READING: u8 = 0x2D;
 /// Reserve SDR Repository (§33.11), of the network function for storage.
 pub const RESERVE: u8 = 0x22;
-/// Get SDR (§33.12), of the same.
+/// Get SDR (§33.12), of the network function for storage.
 pub const GET_RECORD: u8 = 0x23;
-/// The id that follows that of the last record.
+/// The "next record" id of the last record.
 pub const NO_RECORD: u16 = 0xFFFF;
 /// Bytes of the header of a record: id, version, type, length of the rest.
 pub const HEADER_BYTES: u8 = 5;
@@ -17,14 +18,15 @@ pub const HEADER_BYTES: u8 = 5;
 pub const RECORD_BYTES_MAX: u8 = 64;
 /// The type of a record with a formula for values.
 pub const FULL: u8 = 0x01;
-/// The type of a record without one.
+/// The type of a record without a formula for values.
 pub const COMPACT: u8 = 0x02;
 /// The reading type of a sensor that compares its value with limits (table 42-1).
 pub const THRESHOLD: u8 = 0x01;
 /// The reading type of a sensor whose states are those of its sensor type (table 42-3).
 pub const SPECIFIC: u8 = 0x6F;
 
-/// Whether this owner of a sensor is LUN 0 of `controller`. A blade names itself by its address in the chassis, or as a BMC.
+/// Whether a sensor with this owner belongs to LUN 0 of `controller`. A blade reports either its
+/// address in the chassis or the standard BMC address.
 pub(super) const fn is_own([owner, lun]: [u8; 2], controller: u8) -> bool {
     (owner == controller || owner == BMC_ADDRESS) && lun & 3 == 0
 }
@@ -33,18 +35,19 @@ pub(super) const fn is_own([owner, lun]: [u8; 2], controller: u8) -> bool {
 #[derive(Clone, Copy, Debug)]
 pub struct SensorRecord<'a> {
     bytes: &'a [u8],
-    /// The number by which it is read.
+    /// The sensor number, for Get Sensor Reading.
     pub number: u8,
     sensor_type: u8,
     kind: SensorKind,
     unit: Option<Unit>,
     name: &'a [u8],
-    /// The states that mean a warning, and those that are critical, as bits.
+    /// Bit masks of the states that mean a warning, and of the states that are critical.
     bad: [u16; 2],
 }
 
 impl<'a> SensorRecord<'a> {
-    /// `None` for other records, other kinds of sensors, and sensors of another controller or logical unit.
+    /// `None` for other records, other kinds of sensors, and sensors of another controller or
+    /// logical unit.
     #[must_use]
     pub fn decode(bytes: &'a [u8], controller: u8) -> Option<Self> {
         let &[
@@ -78,17 +81,21 @@ impl<'a> SensorRecord<'a> {
             _ => None,
         };
         let (kind, bad) = match (reading_type, sensor_type) {
-            // Beyond a non-critical limit; beyond a critical or non-recoverable one.
+            // Warning: beyond a non-critical limit. Critical: beyond a critical or non-recoverable
+            // limit.
             (THRESHOLD, _) => (unit?.kind(), [0x0009, 0x0036]),
-            // Processor: disabled or throttled; errors and failures.
+            // Processor. Warning: disabled or throttled. Critical: errors and failures.
             (SPECIFIC, 0x07) => (SensorKind::System, [0x0500, 0x087F]),
-            // Power supply: failure predicted, input out of range, wrong configuration; failed or without input.
+            // Power supply. Warning: failure predicted, input out of range, wrong configuration.
+            // Critical: failed or without input.
             (SPECIFIC, 0x08) => (SensorKind::Power, [0x0064, 0x001A]),
-            // Memory: disabled, too many corrected errors, wrong configuration; uncorrected errors or too hot.
+            // Memory. Warning: disabled, too many corrected errors, wrong configuration. Critical:
+            // uncorrected errors or too hot.
             (SPECIFIC, 0x0C) => (SensorKind::Memory, [0x00B0, 0x040E]),
-            // Drive slot: failure predicted, array degraded or rebuilding; drive, array or rebuild failed.
+            // Drive slot. Warning: failure predicted, array degraded or rebuilding. Critical:
+            // drive, array or rebuild failed.
             (SPECIFIC, 0x0D) => (SensorKind::Disk, [0x00A4, 0x0142]),
-            // HPE's fans have a value and states of their own.
+            // HPE's fans have a value, and vendor-specific states that are ignored.
             _ => (unit?.kind(), [0, 0]),
         };
         is_own([owner, lun], controller).then(|| Self {
@@ -102,13 +109,14 @@ impl<'a> SensorRecord<'a> {
         })
     }
 
-    /// The sensor with this answer to Get Sensor Reading; blank if that has no reading.
+    /// Builds the sensor from the response to Get Sensor Reading. Value and health are `None` if
+    /// the response has no valid reading.
     #[must_use]
     pub fn sensor(&self, reading: &[u8]) -> Sensor {
         let letters = self.name.iter().map(|byte| char::from(*byte));
         let name: String = letters.take_while(|letter| !letter.is_control()).collect();
         let (measure, health) = match reading {
-            // It is scanned, and its reading is not marked as unavailable.
+            // Scanning is enabled, and the reading is not marked as unavailable.
             [raw, flags, states @ ..] if flags & 0x60 == 0x40 => {
                 (self.measure(*raw), self.health(states))
             }

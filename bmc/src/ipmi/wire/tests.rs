@@ -48,7 +48,8 @@ fn setup<B: Encode>(kind: PayloadType, body: &B) -> String {
     hex(&out)
 }
 
-/// Every datagram of a session that reads the power state once, both directions, with fixed randoms.
+/// Every datagram of a session that reads the power state once, both directions, with fixed
+/// randoms.
 fn whole_session(suite: CipherSuite) -> Vec<String> {
     let exchange = exchange(suite);
     let keys = exchange.session_keys(PASSWORD, None);
@@ -385,7 +386,7 @@ fn refusals_are_eight_bytes() {
 }
 
 proptest! {
-    /// No bytes, however shaped, make a decoder do anything but answer.
+    /// No input makes a decoder panic.
     #[test]
     fn decoders_are_total(bytes in proptest::collection::vec(any::<u8>(), 0..200), kind in 0u8..0xFF) {
         exercise(&bytes);
@@ -406,7 +407,7 @@ proptest! {
     }
 }
 
-/// Whatever a decoder answered, it answered.
+/// Discards the result of a decoder; the test only checks that it returns.
 fn look<T>(_answer: T) {}
 
 fn exercise(bytes: &[u8]) {

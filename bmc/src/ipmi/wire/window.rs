@@ -1,12 +1,14 @@
 //! Replay protection: which session sequence numbers are still acceptable (§6.12.13).
 
-/// How far back a late packet may be. The specification asks for 16 below the highest number seen (§6.12.13).
+/// How far back a late packet may be. The specification asks for 16 below the highest number seen
+/// (§6.12.13).
 pub const BEHIND_MAX: u32 = 16;
 
-/// Remembers the highest sequence number seen and which of the [`BEHIND_MAX`] below it.
+/// Tracks the highest sequence number seen, and which of the [`BEHIND_MAX`] numbers below it were
+/// seen.
 ///
-/// Jumps ahead are accepted without limit: the number is covered by the integrity code, and a limit would end a
-/// session for good after a burst of lost packets.
+/// Jumps ahead are accepted without limit: the number is covered by the integrity code, and a limit
+/// would break a session permanently after a burst of lost packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SequenceWindow {
     highest: u32,
@@ -15,7 +17,8 @@ pub struct SequenceWindow {
 }
 
 impl SequenceWindow {
-    /// A window of a session that received nothing yet; sequence numbers start with 1 (§13.6: 0 is for no session).
+    /// A window of a session that received nothing yet; sequence numbers start with 1 (§13.6: 0 is
+    /// for no session).
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -37,7 +40,7 @@ impl SequenceWindow {
         }
     }
 
-    /// Takes note of `sequence`; returns whether it was fresh.
+    /// Marks `sequence` as seen, and returns whether it was new.
     pub fn accept(&mut self, sequence: u32) -> bool {
         if !self.is_fresh(sequence) {
             return false;

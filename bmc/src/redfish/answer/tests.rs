@@ -1,4 +1,4 @@
-//! The parsers, on what BMCs send and on what they should not.
+//! Tests of the parsers with valid and invalid responses.
 
 use super::*;
 use proptest::prelude::*;

@@ -1,4 +1,5 @@
-//! Generated registries: the description has the machine's settings, and depends on nothing else.
+//! Property tests with generated registries: the result describes exactly the machine's settings,
+//! and depends on nothing else.
 
 use super::*;
 use crate::redfish::strategies::json;

@@ -1,4 +1,5 @@
-//! Generated entries of a log: their order and their identity survive the habits of BMCs.
+//! Property tests with generated log entries: their order and identity are stable despite the
+//! quirks of BMCs.
 
 use super::*;
 use crate::redfish::strategies::damaged;

@@ -1,4 +1,5 @@
-//! Generated tasks: none counts as done, or as safe to send again, unless the BMC says so.
+//! Property tests with generated tasks: none counts as done, or as safe to resend, unless the BMC
+//! reports that.
 
 use super::*;
 use crate::redfish::strategies::damaged;
@@ -41,7 +42,7 @@ proptest! {
         prop_assert_eq!(matches!(state, Some(TaskState::Failed | TaskState::NotReceived)), has_failed);
     }
 
-    /// Such a file is sent again.
+    /// A file that was not received is sent again, so this state must not be reported wrongly.
     #[test]
     fn a_file_was_not_received_only_if_the_task_failed_to_fetch_it(mut resource in any_task()) {
         resource["TaskState"] = "Exception".into();

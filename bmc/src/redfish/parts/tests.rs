@@ -1,4 +1,4 @@
-//! What becomes of what a machine's resources say.
+//! Tests of the conversion of a machine's resources into an inventory.
 
 use super::*;
 

@@ -1,4 +1,5 @@
-//! Generated sensors: each reading is found again, and nothing that a BMC sends goes unchecked.
+//! Property tests with generated sensors: each reading is parsed correctly, and all data from a BMC
+//! is validated.
 
 use super::*;
 use crate::redfish::strategies::damaged;
@@ -8,7 +9,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::json;
 
-/// Has what any of the schemas reads.
+/// Generates a resource with the fields of all supported schemas.
 fn any_resource() -> impl Strategy<Value = Value> {
     let schema = "Chassis|Thermal|Power|ThermalSubsystem|Sensor|Fan|PowerSupply|Storage|SimpleStorage|Drive|Memory";
     (schema, "(?s:.){0,10}", "(https://other|/)?/[a-z #]{0,4}").prop_map(|(schema, name, path)| {

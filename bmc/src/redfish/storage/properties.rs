@@ -1,4 +1,5 @@
-//! Generated disks and volumes: none that is in use or in doubt looks free.
+//! Property tests with generated disks and volumes: a disk that is or may be in use never looks
+//! free.
 
 use super::*;
 use crate::redfish::strategies::{damaged, json};
@@ -81,7 +82,7 @@ proptest! {
         prop_assert_eq!(read(&links), []);
     }
 
-    /// It becomes the hint by which the agent chooses the disk to write to.
+    /// The WWN becomes the root device hint, by which the agent chooses the disk to write to.
     #[test]
     fn only_a_whole_naa_name_is_a_wwn(format in "NAA|EUI|UUID", name in "[0-9a-fA-F]{16}([0-9a-f]{16})?[0g:]?") {
         let names = json!({"Identifiers": [{"DurableNameFormat": format, "DurableName": name}]});

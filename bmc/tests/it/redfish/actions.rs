@@ -1,4 +1,4 @@
-//! Power commands: which reset is asked for, and what refusals mean.
+//! Power commands: which reset type is requested, and how refusals are interpreted.
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error, error_body};
@@ -97,7 +97,7 @@ async fn the_vendor_is_known_by_its_root_and_else_by_the_machines_maker() {
         (json!({"Vendor": "HPE"}), "ACME", true),
         (json!({"Oem": {"Hpe": {}}}), "ACME", true),
         (json!({}), "HPE", true),
-        // An OpenBMC in a server of HPE's is an OpenBMC.
+        // An OpenBMC in an HPE server is treated as OpenBMC.
         (json!({"Vendor": "OpenBMC"}), "HPE", false),
         (json!({"Vendor": "Unheard-of"}), "ACME", false),
     ] {

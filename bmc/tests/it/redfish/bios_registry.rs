@@ -8,7 +8,8 @@ use flate2::{Compression, write::GzEncoder};
 use serde_json::json;
 use std::io::Write as _;
 
-/// What is made of this file, at a BMC that also has another version and another language of it.
+/// Reads `file` as the registry, from a BMC that also lists another version and another language of
+/// it.
 async fn read(status: u16, file: Vec<u8>) -> Option<BiosRegistry> {
     let link = |path: &str| json!({ "@odata.id": path });
     let bmc = FakeBmc::new();

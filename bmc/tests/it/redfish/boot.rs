@@ -1,4 +1,5 @@
-//! Boot device, boot mode and secure boot: against the simulator, and against BMCs with odd ideas of versions.
+//! Boot device, boot mode and secure boot: against the simulator, and against BMCs with ETag
+//! quirks.
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error};
@@ -18,7 +19,8 @@ async fn state(world: &World, machine: &Machine) -> BootState {
     }
 }
 
-/// Some send weak versions, some keep the boot override elsewhere, and some have words of their own for the virtual drive.
+/// Some vendors send weak ETags, some keep the boot override in a settings resource, and some have
+/// their own boot target for the virtual drive.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_simulated_maker_boots_as_it_is_told() {
     let world = World::start(9).await;
@@ -57,11 +59,11 @@ async fn every_simulated_maker_boots_as_it_is_told() {
     world.farm.stop().await;
 }
 
-/// The changes that arrived: where, for which version, with what.
+/// The received PATCH requests: path, `If-Match` and body.
 type Changes = Arc<Mutex<Vec<(String, Option<String>, Value)>>>;
 
-/// A BMC whose system has a boot override and this version, and whose answer to a change is `judge`'s. `settings` is `Boot` of the
-/// resource that holds the settings of the next start.
+/// Starts a BMC whose system has a boot override and the ETag `version`. `on_patch` produces the
+/// response to each PATCH. `settings` is `Boot` of the settings resource.
 async fn with_judge(
     version: &'static str,
     settings: Value,

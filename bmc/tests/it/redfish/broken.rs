@@ -1,4 +1,5 @@
-//! Servers that send garbage, too much, too little, too slowly, or nothing. Always a typed error, always in time.
+//! Servers that send garbage, too much, too little, too slowly, or nothing. The client must always
+//! return a typed error within its budget.
 
 use super::Calls as _;
 use super::fake::{FakeBmc, json_answer};
@@ -126,7 +127,8 @@ async fn a_slow_or_silent_bmc_costs_the_budget_and_no_more() {
             "{result:?}"
         );
     }
-    // A listener that accepts nobody: the system completes the handshake, the request is never read.
+    // A listener that never accepts: the kernel completes the TCP handshake, but the request is
+    // never read.
     let deaf = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await
         .expect("a free port");
@@ -166,7 +168,7 @@ async fn an_answer_nobody_asked_for_is_never_taken_for_the_next_one() {
         let word = answers.lock().expect("not poisoned").pop();
         let body = json!({"PowerState": word.unwrap_or("Paused")}).to_string();
         let mut bytes = http(&format!("Content-Length: {}", body.len()), &body);
-        // A second answer follows at once, as a smuggled or misplaced one would.
+        // A second response follows at once, as a smuggled or misplaced one would.
         bytes.extend(http("Content-Length: 23", r#"{"PowerState":"Smuggle"}"#));
         Reply::Bytes(bytes)
     })
@@ -250,7 +252,7 @@ proptest! {
             let server = Server::plain(move |_| Reply::Last(bytes.clone())).await;
             let client = RedfishClient::new(RedfishConfig::default());
             let target = target(&server.origin, json!({}));
-            // Whatever it says, it ends and it is no power state made up from noise.
+            // Whatever the server sends, the call must end without a timeout.
             let result = client.power_state(&target, Duration::from_secs(5)).await;
             assert!(!matches!(result, Err(BmcError::Silent { .. })), "{result:?}");
         });

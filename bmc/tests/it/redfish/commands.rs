@@ -184,7 +184,8 @@ async fn subscriptions_come_and_go() {
     world.farm.stop().await;
 }
 
-/// Supermicro's BMCs without the licence for out-of-band management say 403 to some questions. That is no refused login.
+/// Supermicro's BMCs without the licence for out-of-band management return 403 for some resources.
+/// That must not count as a refused login.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_needs_a_licence_is_absent_and_told_in_the_bmcs_words_when_it_is_to_change() {
     let world = World::of(15, vec![&SUPERMICRO_UNLICENSED]).await;

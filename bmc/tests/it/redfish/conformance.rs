@@ -1,4 +1,5 @@
-//! The simulated BMCs of each maker, as the validator of the DMTF judges them, and as the manual lists them.
+//! Checks the simulated BMCs of each vendor with the DMTF's validator, and against the list in the
+//! manual.
 
 use super::sushy::program;
 use baton_bmc::vendor::Vendor;
@@ -11,7 +12,7 @@ use tokio::process::Command;
 async fn the_simulated_bmcs_follow_the_standard() {
     let config = FarmConfig {
         redfish: 5,
-        // The others have habits that the standard does not know.
+        // The other personalities have quirks that violate the standard.
         personalities: vec![&GENERIC, &IDRAC, &ILO, &XCC, &OPENBMC],
         tls: false,
         redfish_layout: Layout::Addresses {

@@ -1,4 +1,4 @@
-//! Event logs in each order, and with each way to answer a query.
+//! Event logs in each order, and with each way of handling `$top` and `$skip`.
 
 use super::fake::{FakeBmc, json_answer};
 use super::sensors::link;

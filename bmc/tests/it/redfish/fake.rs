@@ -1,4 +1,4 @@
-//! A BMC that follows the standard, with knobs. Tests put their own misbehaviour in front of it.
+//! A configurable fake BMC that follows the standard. Tests wrap its handler to add misbehaviour.
 
 use super::PASSWORD;
 use super::server::{Reply, Seen, answer};
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// What the BMC is like.
+/// The configuration and state of the fake BMC.
 pub(crate) struct State {
     pub(crate) power: Value,
     pub(crate) allowed: Option<Vec<&'static str>>,
@@ -25,7 +25,7 @@ pub(crate) struct State {
     pub(crate) system_path: &'static str,
     pub(crate) members: Vec<&'static str>,
     pub(crate) resets: Vec<String>,
-    /// Answers the next resets with this instead of obeying.
+    /// If set, resets get this status and body and are not carried out.
     pub(crate) reset_answer: Option<(u16, String)>,
 }
 

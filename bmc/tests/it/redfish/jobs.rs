@@ -1,4 +1,4 @@
-//! Jobs and their tasks, against BMCs that answer in the forms of several makers.
+//! Jobs and their tasks, against BMCs that respond in the formats of several vendors.
 
 use super::fake::{FakeBmc, json_answer};
 use super::server::{Server, answer};

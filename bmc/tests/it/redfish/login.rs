@@ -82,7 +82,8 @@ async fn a_storm_of_401_ends_after_one_new_login() {
     assert!(lines.len() <= 7, "{lines:?}");
 }
 
-/// 403 means a user who is known and may not do this (DSP0266). Only at the login it is about the login.
+/// 403 means that an authenticated user lacks a permission (DSP0266). It means a refused login only
+/// for the login request itself.
 #[tokio::test]
 async fn a_user_without_a_right_is_no_refused_login() {
     for (auth, at, refused) in [
@@ -153,7 +154,7 @@ async fn basic_credentials_that_have_worked_are_not_refused_by_403() {
     assert!(matches!(told, Err(BmcError::Declined { .. })), "{told:?}");
 }
 
-/// Some services say 403 to a session that has ended.
+/// Some services return 403 for a session that has ended.
 #[tokio::test]
 async fn a_session_that_has_done_nothing_in_this_call_is_renewed_after_403() {
     let handler = FakeBmc::new().handler();
@@ -436,7 +437,7 @@ async fn a_command_bound_to_a_session_dies_with_it() {
         assert!(matches!(error, BmcError::SessionOver { .. }), "{error}");
     }
     assert_eq!(bmc.state().resets, ["ForceOff"]);
-    // Reads, and commands that belong to no session, go on with a new one.
+    // Reads, and commands that are not bound to a session, continue in a new session.
     assert_eq!(
         late.power_state(&target, BUDGET).await,
         Ok(PowerReading::Off)

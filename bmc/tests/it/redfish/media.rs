@@ -1,4 +1,5 @@
-//! Virtual media: our client against the drives of each maker, and the machine boots what it was given.
+//! Virtual media: our client against the simulated drives of each vendor. The machine must boot the
+//! inserted image.
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error, json_answer};
@@ -80,7 +81,7 @@ async fn an_image_that_is_inserted_later_is_waited_for() {
     world.act(machine, insert(IMAGE)).await;
     assert_eq!(image_in(&world, machine).as_deref(), Some(IMAGE));
 
-    // What takes longer than a call lasts is busy, and the next call goes on from there.
+    // An insertion that outlasts the call fails with "busy", and the next call resumes it.
     world.farm.heal(machine.number);
     world.act(machine, eject(None)).await;
     world.inject(machine, Fault::SlowMedia { for_ms: 2000 });
@@ -106,7 +107,7 @@ async fn an_image_that_is_inserted_later_is_waited_for() {
     world.farm.stop().await;
 }
 
-/// Dell's says 500 while it ejects.
+/// Dell's BMC returns 500 while it ejects.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drive_that_still_ejects_is_told_again() {
     let world = World::of(18, vec![&IDRAC]).await;
@@ -120,7 +121,8 @@ async fn a_drive_that_still_ejects_is_told_again() {
     world.farm.stop().await;
 }
 
-/// A BMC with these virtual drives, whose answers to changes are `judge`'s.
+/// Starts a BMC with these virtual drives. `on_change` may override the response to any request
+/// other than GET.
 async fn with_drives(
     drives: Value,
     judge: impl Fn(&Seen) -> Option<Reply> + Send + Sync + 'static,
@@ -180,7 +182,7 @@ async fn a_drive_that_does_not_tell_whether_it_is_full_is_taken_by_its_image() {
     assert_eq!(ejections.load(Ordering::SeqCst), 1);
 }
 
-/// Whoever has the address of a ramdisk can fetch it, and some BMCs repeat what they refuse.
+/// The URL of a ramdisk is a secret, and some BMCs quote the URL that they refuse.
 #[tokio::test]
 async fn the_address_of_an_image_does_not_reach_an_error() {
     let drives = json!([{"MediaTypes": ["CD"], "Inserted": false}]);

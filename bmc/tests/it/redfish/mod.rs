@@ -85,7 +85,7 @@ trait Calls {
         }
     }
 
-    /// Sends a command in this session and in no other, or in any.
+    /// Sends a command only in `session`, or in any session if that is `None`.
     async fn send_in(
         &self,
         target: &Arc<RedfishTarget>,
@@ -118,7 +118,7 @@ impl Calls for RedfishClient {
     }
 }
 
-/// Waits for something to come true.
+/// Polls until `holds` returns true, and panics after `BUDGET`.
 async fn until<F: Future<Output = bool>>(what: &str, mut holds: impl FnMut() -> F) {
     let waited = tokio::time::timeout(BUDGET, async {
         while !holds().await {

@@ -1,4 +1,4 @@
-//! What is kept per BMC is bounded and ends.
+//! The state that is kept per BMC is bounded and expires.
 
 use super::fake::FakeBmc;
 use super::server::Server;

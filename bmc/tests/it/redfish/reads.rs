@@ -1,4 +1,4 @@
-//! Reading the power state: what is asked, how often, and over how many connections.
+//! Reading the power state: which requests are sent, how often, and over how many connections.
 
 use super::Calls as _;
 use super::fake::{FakeBmc, json_answer};
@@ -73,7 +73,7 @@ async fn a_cold_read_with_basic_and_a_known_system_is_one_get() {
 async fn a_connection_that_the_bmc_closed_meanwhile_is_replaced_silently() {
     let bmc = FakeBmc::new();
     let handler = bmc.handler();
-    // Every answer is complete and followed by the end of the connection, unannounced.
+    // The server closes the connection after each complete response, without announcing it.
     let server = Server::plain(move |seen| match handler(seen) {
         Reply::Bytes(bytes) => Reply::Last(bytes),
         other @ (Reply::Last(_) | Reply::Hang | Reply::Drip(_)) => other,
@@ -284,7 +284,7 @@ async fn follows_a_redirect_on_the_same_bmc_only() {
     );
 }
 
-/// HPE's iLO redirects whatever lacks the slash at the end, and some BMCs their login too.
+/// HPE's iLO redirects every path without a trailing slash, and some BMCs also redirect the login.
 #[tokio::test]
 async fn a_redirected_change_is_sent_again_whole_and_the_new_place_is_remembered() {
     let bmc = FakeBmc::new();

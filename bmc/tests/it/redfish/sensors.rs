@@ -1,4 +1,4 @@
-//! Sensors in the older and the newer model of Redfish, with the habits of real BMCs.
+//! Sensors in the older and the newer model of Redfish, with the quirks of real BMCs.
 
 use super::fake::{FakeBmc, json_answer};
 use super::server::{Seen, Server};
@@ -130,7 +130,7 @@ async fn health_comes_with_the_power_state_and_an_odd_one_does_not_hide_it() {
         )
         .await;
         let (client, target) = (client(), target(&server.origin, json!({})));
-        // The first read of a BMC has a way of its own.
+        // Read twice, because the first read of a BMC uses a different code path.
         for _ in 0..2 {
             let Ok(Answer::Power(read)) = client.call(&target, &Call::ReadPower, BUDGET).await
             else {

@@ -1,4 +1,4 @@
-//! A small HTTP server whose every byte is up to the test. It records what it was asked.
+//! A small HTTP server whose responses the test controls byte for byte. It records the requests.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,19 +31,19 @@ impl Seen {
     }
 }
 
-/// What to do about a request.
+/// The server's reaction to a request.
 pub(crate) enum Reply {
     /// Send these bytes and wait for the next request.
     Bytes(Vec<u8>),
     /// Send these bytes and close.
     Last(Vec<u8>),
-    /// Say nothing.
+    /// Never respond.
     Hang,
     /// Send one byte at a time, with pauses, for ever.
     Drip(Vec<u8>),
 }
 
-/// A well-formed answer.
+/// Builds a well-formed response.
 pub(crate) fn answer(status: u16, headers: &[(&str, &str)], body: &str) -> Reply {
     let mut text = format!(
         "HTTP/1.1 {status} Some Words\r\nContent-Length: {}\r\n",
@@ -102,7 +102,7 @@ impl Server {
                 let Ok((tcp, _)) = listener.accept().await else {
                     return;
                 };
-                // Long answers would wait for the client's delayed acknowledgement.
+                // Otherwise long responses would wait for the client's delayed acknowledgement.
                 tcp.set_nodelay(true).expect("a socket");
                 connections.fetch_add(1, Ordering::SeqCst);
                 let (seen, handler) = (Arc::clone(&seen), Arc::clone(&handler));
@@ -123,7 +123,7 @@ impl Server {
         server
     }
 
-    /// Everything asked since the last call.
+    /// Returns the requests that were received since the last call.
     pub(crate) fn take_seen(&self) -> Vec<Seen> {
         std::mem::take(&mut *self.seen.lock().expect("not poisoned"))
     }

@@ -1,7 +1,9 @@
-//! Our client against `sushy-emulator` (PyPI `sushy-tools`) with its fake driver: the server that OpenStack's own
-//! Redfish library is tested with. It answers in HTTP/1.0 and applies power changes some seconds later.
+//! Our client against `sushy-emulator` (PyPI `sushy-tools`) with its fake driver: the server that
+//! OpenStack's own Redfish library is tested with. It responds in HTTP/1.0 and applies power
+//! changes some seconds later.
 //!
-//! Looked for in `$BATON_VENV/bin`, then in `.venv/bin` of the workspace, then in `PATH`.
+//! The program is searched in `$BATON_VENV/bin`, then in `.venv/bin` of the workspace, then in
+//! `PATH`.
 
 use super::Calls as _;
 use super::server::{Server, answer};
@@ -40,7 +42,8 @@ struct Options {
     two_systems: bool,
 }
 
-/// A program of `.venv`.
+/// Returns the path of a program in the Python virtual environment, or its bare name if it is not
+/// there.
 pub(super) fn program(name: &str) -> PathBuf {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.venv");
     let venv = std::env::var_os("BATON_VENV").map(PathBuf::from);
@@ -68,7 +71,7 @@ impl Emulator {
              SUSHY_EMULATOR_STATE_DIR = '{}'\n",
             state.display()
         );
-        // Only the driver for libvirt has these.
+        // Only the libvirt driver implements these methods, so add them to the fake driver.
         config.push_str(
             "from sushy_tools.emulator.resources.systems.fakedriver import FakeDriver\n\
              FakeDriver.get_bios = lambda self, system: {'ProcTurboMode': 'Enabled'}\n\
@@ -153,7 +156,7 @@ async fn drives_the_emulator_through_every_power_action() {
         (PowerAction::On, PowerReading::On),
         (PowerAction::SoftOff, PowerReading::Off),
         (PowerAction::On, PowerReading::On),
-        // On and settled only after a while.
+        // After a restart, the client reports "powering on" until the settle time has passed.
         (PowerAction::Reset, PowerReading::PoweringOn),
         (PowerAction::Off, PowerReading::Off),
     ] {

@@ -69,7 +69,8 @@ impl Identity {
         }
     }
 
-    /// What a BMC makes for itself: marked as a CA, for a name of its own.
+    /// Creates a certificate as a BMC does: self-signed, marked as a CA, and issued for an
+    /// unrelated name.
     fn homemade() -> Self {
         let mut params = CertificateParams::new(["bmc.local".to_owned()]).expect("a name");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -117,7 +118,7 @@ async fn checks_the_certificate_as_configured() {
         assert!(matches!(error, BmcError::Tls { .. }), "{error}");
         assert!(error.to_string().contains("redfish_verify_ca"), "{error}");
     }
-    // The error does not tell an API user which files there are.
+    // The error must not reveal to an API user which files exist.
     let empty = stranger.write("empty.pem", "no certificate");
     for path in ["/nowhere/ca.pem", empty.to_str().expect("UTF-8")] {
         let error = read(json!(path)).await.expect_err("no certificate");
@@ -132,7 +133,7 @@ async fn checks_the_certificate_as_configured() {
     }
 }
 
-/// Neither a cached CA nor a TLS session that is resumed keeps a BMC trusted whose CA was removed.
+/// After its CA was removed, a BMC is not trusted through a cached CA or a resumed TLS session.
 #[tokio::test]
 async fn a_ca_that_was_removed_is_trusted_no_more() {
     let (authority, stranger) = (Authority::new(), Authority::new());
@@ -260,7 +261,8 @@ async fn reconnects_resume_the_tls_session() {
     }
 }
 
-/// Simple servers end a connection without a word of TLS, and with it an answer whose length they did not tell.
+/// Simple servers close the connection without a TLS `close_notify`, which also ends a response
+/// that has no length.
 #[tokio::test]
 async fn an_answer_may_end_with_its_connection_and_half_of_one_is_none() {
     let identity = Identity::homemade();
@@ -281,7 +283,8 @@ async fn an_answer_may_end_with_its_connection_and_half_of_one_is_none() {
             tls.flush().await.expect("sent");
             let (mut tcp, _) = tls.into_inner();
             tcp.shutdown().await.expect("the end");
-            // The rest of the request; unread, it would reset the connection.
+            // Read the rest of the request, because closing with unread data would reset the
+            // connection.
             drop(tcp.read_to_end(&mut Vec::new()).await);
         });
         let extra = json!({
@@ -340,7 +343,7 @@ async fn the_configuration_says_what_nodes_leave_open() {
     assert_eq!(read(&basic, own).await, Ok(1));
 }
 
-/// Accepts connections and answers each first packet with these bytes.
+/// Accepts connections and responds to the first packet of each with these bytes.
 async fn answers_with(bytes: &'static [u8]) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await
@@ -359,7 +362,8 @@ async fn answers_with(bytes: &'static [u8]) -> String {
 
 #[tokio::test]
 async fn a_bmc_with_old_tls_is_named_as_such() {
-    // A fatal alert, protocol_version (70) and handshake_failure (40), as TLS 1.0 servers send them (RFC 8446 §6).
+    // A fatal alert, protocol_version (70) and handshake_failure (40), as TLS 1.0 servers send them
+    // (RFC 8446 §6).
     for alert in [
         &b"\x15\x03\x01\x00\x02\x02\x46"[..],
         b"\x15\x03\x01\x00\x02\x02\x28",

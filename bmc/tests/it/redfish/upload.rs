@@ -12,7 +12,7 @@ use http_body_util::{BodyExt as _, Full};
 use serde_json::json;
 use std::time::Duration;
 
-/// Machines that are to get this file.
+/// Starts `count` machines, each with a planned upload of `file`.
 async fn uploading(third: u8, count: usize, file: Bytes) -> World {
     let world = World::of(third, vec![&OPENBMC; count]).await;
     world.client.set_firmware(move |_| {
@@ -32,7 +32,7 @@ async fn uploading(third: u8, count: usize, file: Bytes) -> World {
     world
 }
 
-/// The next state of the upload in which it does not run.
+/// Polls the upload until its state is not `Running`, and returns that state.
 async fn rests(world: &World, machine: &Machine) -> TaskState {
     loop {
         match world.ask(machine, Call::ReadTask("upload:1".into())).await {

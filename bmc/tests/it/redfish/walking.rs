@@ -1,4 +1,5 @@
-//! Walking through a BMC's resources: what is missing for a moment, for good, or has no end; and BMCs that break connections.
+//! Traversing a BMC's resources: resources that are missing briefly or permanently, endless
+//! collections, and BMCs that break connections.
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error, json_answer};
@@ -20,7 +21,7 @@ async fn inventory(server: &Server, budget: Duration) -> Result<Inventory, BmcEr
     }
 }
 
-/// A BMC with two network cards, whose answers to GET are `judge`'s where it has one.
+/// Starts a BMC with two network cards. `intercept` may override any response.
 async fn with_cards(judge: impl Fn(&Seen) -> Option<Reply> + Send + Sync + 'static) -> Server {
     const CARDS: &str = "/redfish/v1/Systems/1/EthernetInterfaces";
     let bmc = FakeBmc::new();
@@ -84,7 +85,7 @@ async fn a_bmc_that_stumbles_is_asked_again_and_one_that_falls_fails_the_inspect
     }
 }
 
-/// Every storage subsystem has its drives, and all of them are the collection itself.
+/// Every link under `Storage` points back to the same resource.
 #[tokio::test]
 async fn a_collection_that_contains_itself_ends() {
     let server = with_cards(|seen| {
@@ -120,7 +121,7 @@ async fn what_no_client_can_read_fails_the_call_and_says_why() {
     }
 }
 
-/// An unwritten serial number is bytes of 255, and some names are in Latin-1.
+/// An uninitialised serial number consists of 0xFF bytes, and some names are in Latin-1.
 #[tokio::test]
 async fn bytes_that_are_no_text_do_not_hide_the_rest() {
     let world = World::of(19, vec![&GENERIC]).await;
@@ -163,7 +164,8 @@ async fn a_bmc_that_breaks_each_connection_at_its_second_request_is_managed_all_
     world.farm.stop().await;
 }
 
-/// A connection that has rested may be dead, and nobody would know whether the command was carried out.
+/// An idle connection may be dead, and it would then be unknown whether the command was carried
+/// out.
 #[tokio::test]
 async fn a_power_command_does_not_leave_on_a_connection_that_has_rested() {
     let bmc = FakeBmc::new();

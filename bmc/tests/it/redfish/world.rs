@@ -26,7 +26,8 @@ pub(super) struct World {
 }
 
 impl World {
-    /// All that let their user do everything. Their addresses begin with 127.2 and this.
+    /// Starts one machine of each personality that has no licence restriction. Their addresses are
+    /// `127.2.<third>.*`.
     pub(super) async fn start(third: u8) -> Self {
         let all = personality::ALL.iter().copied();
         let all = all.filter(|one| one.habits.unlicensed.is_none());
@@ -77,7 +78,7 @@ impl World {
         self.client.send(&machine.target, command).await
     }
 
-    /// Sends what has to work.
+    /// Sends a command that must succeed.
     pub(super) async fn act(&self, machine: &Machine, command: BmcCommand) {
         let told = self.send(machine, command.clone()).await;
         assert_eq!(told, Ok(()), "{}: {command}", machine.person.name);
@@ -96,7 +97,7 @@ impl World {
     }
 }
 
-/// Boots from this, in UEFI mode.
+/// Returns the command that sets this boot device, in UEFI mode.
 pub(super) const fn from(device: BootDevice, persistent: bool) -> BmcCommand {
     BmcCommand::SetBootDevice(BootOrder {
         device,

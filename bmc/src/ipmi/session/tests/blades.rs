@@ -1,4 +1,4 @@
-//! A chassis whose blade does not answer.
+//! Tests with a chassis whose blade does not respond.
 
 use super::*;
 use baton_model::driver::ipmi::{Bridge, Hop};

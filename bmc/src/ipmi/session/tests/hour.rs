@@ -1,5 +1,5 @@
-//! An hour of power sync over a network that loses one datagram in twenty: node cores, sync pool, IPMI conversations and
-//! BMCs as they are in production, on a clock of their own. Nobody may be taken for dead.
+//! An hour of power sync over a network that loses one datagram in twenty, with the production node
+//! cores, sync pool and IPMI conversations on a simulated clock. No BMC may be treated as dead.
 
 use super::*;
 use baton_model::command::{self, NodeChange};
@@ -21,7 +21,8 @@ const NODES: u64 = 100;
 const INTERVAL: Duration = Duration::from_secs(60);
 const LOSS: f64 = 0.05;
 
-/// One node with everything between it and its machine. Machines share no bottleneck, so each has the hour for itself.
+/// One node with all components between it and its machine. Machines share no bottleneck, so each
+/// is simulated separately.
 struct Rig {
     world: World,
     core: NodeCore,
@@ -77,7 +78,7 @@ impl Rig {
         }
     }
 
-    /// What the sync pool makes of one question: its budget, the call, and what it learns.
+    /// Runs one call through the sync pool, which sets its budget and records its outcome.
     fn call(&mut self, call: Call, job: Job) -> Result<Reply, BmcError> {
         let target = BmcTarget::Ipmi(Arc::clone(self.world.conversation.target()));
         let question = pool::Job {
@@ -219,6 +220,6 @@ fn an_hour_of_five_percent_loss_faults_nobody_and_switches_nothing() {
         lost.get()
     );
     assert_eq!(faults, 0, "{failed} of {reads} reads failed");
-    // A cold read is four round trips within two seconds, and each is repeated until then.
+    // A cold read is four round trips within two seconds, with retransmissions until that deadline.
     assert!(failed * 200 <= reads, "{failed} of {reads} reads failed");
 }
