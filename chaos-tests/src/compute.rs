@@ -1,7 +1,8 @@
-//! The compute service: what it heard of each instance, in which order, and from whom.
+//! The simulated Nova, which records the power events of each instance with their order and sender.
 //!
-//! Requests and answers take their time. The service may be down, so that a request is lost or answered with an error,
-//! or slow, so that its answer comes after the client's time limit although it has heard everything.
+//! Requests and responses are delayed. While the service is down, a request is lost or gets an
+//! error. While it is slow, the response may come after the client's timeout although the events
+//! were received.
 
 use crate::farm::Asker;
 use crate::plant::Plant;
@@ -20,24 +21,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-/// Usual delay of a request or an answer, in milliseconds.
+/// Usual delay of a request or a response, in milliseconds.
 const DELAY_MS: (u64, u64) = (3, 60);
 
-/// The same while the service is slow. A request arrives within the client's time limit; its answer may not.
+/// The delay while the service is slow. A request arrives within the client's timeout; its response
+/// may not.
 const SLOW_MS: (u64, u64) = (200, 1900);
 
-/// One event that the service heard.
+/// A power event that the service has received.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Said {
-    /// When.
+    /// The time of arrival, in simulated milliseconds.
     pub at: u64,
-    /// The number of the event in the log, as its sender knew it.
+    /// The sequence number of the event in the sender's outbox.
     pub seq: u64,
-    /// The state.
+    /// The reported power state.
     pub state: PowerState,
-    /// Who sent it.
+    /// The process that sent the event.
     pub from: Asker,
-    /// Whether its sender lived to see the answer, in time.
+    /// Whether the response reached the sender before it timed out or died.
     pub answered: bool,
 }
 
@@ -71,12 +73,12 @@ struct Inner {
     heard: BTreeMap<Uuid, Vec<Said>>,
 }
 
-/// See the module. Clones are the same service.
+/// The simulated compute service. Clones share their state.
 #[derive(Clone)]
 pub struct Nova(Arc<Mutex<Inner>>);
 
 impl Nova {
-    /// A service that has heard nothing.
+    /// Creates a service that has received no events.
     #[must_use]
     pub fn new(chance: Rng, trace: Trace) -> Self {
         Self(Arc::new(Mutex::new(Inner {
@@ -93,7 +95,7 @@ impl Nova {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Everything that is due by `now` happens.
+    /// Delivers all requests and responses that are due by `now`.
     pub fn deliver(&self, now: u64) {
         let mut inner = self.inner();
         inner.due.advance(now);
@@ -102,17 +104,17 @@ impl Nova {
         }
     }
 
-    /// It goes down, or comes back.
+    /// Takes the service down, or brings it back.
     pub fn set_down(&self, down: bool) {
         self.inner().down = down;
     }
 
-    /// It gets slow, or fast again.
+    /// Makes the service slow, or fast again.
     pub fn set_slow(&self, slow: bool) {
         self.inner().slow = slow;
     }
 
-    /// What it heard of each instance, in order.
+    /// Returns the received events of each instance, in order.
     #[must_use]
     pub fn heard(&self) -> BTreeMap<Uuid, Vec<Said>> {
         self.inner().heard.clone()
@@ -187,11 +189,11 @@ pub struct NovaPort {
     count: Mutex<u64>,
 }
 
-/// Of the batches of a client that loses some, one in so many is lost.
+/// With `Plant::LoseEvents`, one in this many batches is dropped.
 const LOST_ONE_IN: u64 = 4;
 
 impl NovaPort {
-    /// The service as this process sees it.
+    /// Creates the client of the process `me`.
     #[must_use]
     pub const fn new(nova: Nova, me: Asker, state: StateView, plant: Plant) -> Self {
         Self {
@@ -225,7 +227,7 @@ impl NovaPort {
         match tokio::time::timeout(settings::COMPUTE_LIMIT, answer).await {
             Ok(Ok(Ok(count))) => Ok(vec![ItemResult(200); count]),
             Ok(Ok(Err(code))) => Err(unavailable(Trouble::Status(code), "down")),
-            // Whoever asked cannot tell a lost request from a lost answer.
+            // A client cannot distinguish a lost request from a lost response.
             Ok(Err(_)) | Err(_) => Err(unavailable(Trouble::Timeout, "no answer")),
         }
     }

@@ -1,9 +1,11 @@
-//! Chaos: the whole of baton in one thread, on simulated time, disks, network and machines, from one seed.
+//! A deterministic simulation of baton in one thread, with simulated time, disks, network and
+//! machines, from one seed.
 //!
-//! The conductors are the production ones: their actors, their consensus core, their log and its formats. Only the ports
-//! are the simulation's. A [`scenario`] is run in a [`world`]; its [`world::nemesis`] makes trouble, clients do their
-//! [`workload`], machines stand in a [`farm`] or run [`flows`], an [`oracle`] watches what is committed, and
-//! [`invariants`] judge. The same seed gives the same [`trace`]. `docs/develop/chaos.md` tells how to use it.
+//! The conductors run the production code: actors, consensus core, log and storage formats. Only
+//! the ports are simulated. A [`scenario`] runs in a [`world`]. The [`world::nemesis`] injects
+//! faults, clients send a [`workload`], machines are switched in a [`farm`] or run [`flows`], an
+//! [`oracle`] records all commits, and the [`invariants`] are checked at the end. The same seed
+//! gives the same [`trace`]. `docs/develop/chaos.md` explains the usage.
 
 mod bad_days;
 pub mod blackbox;

@@ -1,4 +1,5 @@
-//! `baton-chaos`: runs scenarios from seeds and reports what broke, with the seed and the end of the trace.
+//! `baton-chaos`: runs scenarios from seeds and reports violations, with the seed and the end of
+//! the trace.
 
 use anyhow::Context as _;
 use baton_chaos_tests::blackbox;
@@ -16,7 +17,8 @@ use tracing_subscriber::fmt;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-/// Tries a cluster of conductors in trouble: simulated in one thread, or with `blackbox` as real processes.
+/// Tests a cluster of conductors under injected faults: simulated in one thread, or with `blackbox`
+/// as real processes.
 #[derive(Parser, Debug)]
 #[command(name = "baton-chaos", version, args_conflicts_with_subcommands = true)]
 struct Arguments {
@@ -28,19 +30,19 @@ struct Arguments {
     /// How many seeds to run, counting up.
     #[arg(long, default_value_t = 1)]
     runs: u64,
-    /// Conductors.
+    /// The number of conductors.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=7))]
     conductors: u64,
-    /// Machines.
+    /// The number of machines that are only switched on and off.
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..=200))]
     machines: u64,
     /// Further machines, which run provisioning flows.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=200))]
     flow_machines: u64,
-    /// Seconds of trouble in each run.
+    /// Seconds of fault injection in each run.
     #[arg(long, default_value_t = 20)]
     trouble_s: u64,
-    /// What kinds of trouble.
+    /// The kinds of faults to inject.
     #[arg(long, value_enum, default_value_t = Temper::Mixed)]
     temper: Temper,
     /// Run this script instead of random failures; use it with `--machines 40`.
@@ -49,7 +51,7 @@ struct Arguments {
     /// A bug to plant.
     #[arg(long, value_enum, default_value_t = Plant::None)]
     plant: Plant,
-    /// Lines of the trace to show of a run that broke something.
+    /// How many lines of the trace to show for a run with violations.
     #[arg(long, default_value_t = 60)]
     tail: usize,
     /// Show the whole trace of every run.
@@ -58,15 +60,16 @@ struct Arguments {
     /// Run every seed twice and compare the traces.
     #[arg(long)]
     twice: bool,
-    /// Go on after a run that broke something.
+    /// Continue after a run with violations.
     #[arg(long)]
     keep_going: bool,
-    /// Log what the conductors log, such as `info` or `baton_cluster=debug`, on standard error.
+    /// Print the conductors' logs on standard error, with a filter such as `info` or
+    /// `baton_cluster=debug`.
     #[arg(long)]
     log: Option<String>,
 }
 
-/// Other kinds than the simulation.
+/// Alternatives to the simulation.
 #[derive(Subcommand, Debug)]
 enum Kind {
     /// Real processes, real disks, real sockets, each member in a network namespace of its own.

@@ -1,7 +1,8 @@
-//! The oracle: what the cluster committed, in order, as the first member to apply each entry shows it.
+//! The oracle records the committed entries in order, from the first member that applies each
+//! entry.
 //!
-//! It believes nobody: when another member, or the same one after a restart, applies an entry of the same index, the two
-//! must have changed the same records to the same values.
+//! It also cross-checks the members: when another member, or the same one after a restart, applies
+//! an entry of the same index, both must have changed the same records to the same values.
 
 use crate::plant::Plant;
 use crate::trace::{Trace, hash, hash_of};
@@ -23,39 +24,40 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 pub struct Version {
     /// When the first member had applied it, in the world's milliseconds.
     pub at: u64,
-    /// The entry.
+    /// The log index of the entry.
     pub index: u64,
     /// The record; `None` once the node is deleted.
     pub record: Option<Arc<NodeRecord>>,
 }
 
-/// Two members that applied different things under one index.
+/// Two members that applied different changes at the same log index.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Disagreement {
     /// When it was noticed.
     pub at: u64,
     /// The entry's index.
     pub index: u64,
-    /// Who applied it first.
+    /// The member that applied the entry first.
     pub first: Host,
-    /// Who applied something else.
+    /// The member that applied different changes.
     pub other: Host,
 }
 
 #[derive(Default)]
 struct Inner {
-    /// Who applied the proposal at this index and place first, and a hash of what it changed.
+    /// By log index and position of the proposal in its entry: the host that applied it first, and
+    /// a hash of its changes.
     entries: BTreeMap<(u64, u64), (Host, u64)>,
     nodes: BTreeMap<NodeId, Vec<Version>>,
     disagreements: Vec<Disagreement>,
     served_though_drained: Vec<(u64, Box<str>)>,
     /// The last session of each conductor, and whether it is over.
     sessions: BTreeMap<ConductorId, (Incarnation, bool)>,
-    /// Where each member that ever was runs or ran.
+    /// The host of each current or past member.
     members: BTreeMap<ConductorId, Host>,
 }
 
-/// See the module. Clones are the same oracle.
+/// The history of all commits in a run. Clones share their state.
 #[derive(Clone)]
 pub struct Oracle {
     inner: Arc<Mutex<Inner>>,
@@ -98,19 +100,19 @@ impl Oracle {
         inner.nodes.get(&node)?.last()?.record.clone()
     }
 
-    /// The record of a node after its change of this number, counted from zero.
+    /// Returns the record of a node after its `number`-th change, counted from zero.
     #[must_use]
     pub fn version(&self, node: NodeId, number: usize) -> Option<Arc<NodeRecord>> {
         self.inner().nodes.get(&node)?.get(number)?.record.clone()
     }
 
-    /// Where members did not agree.
+    /// Returns all entries that members applied differently.
     #[must_use]
     pub fn disagreements(&self) -> Vec<Disagreement> {
         self.inner().disagreements.clone()
     }
 
-    /// Whether this session was, and has ended.
+    /// Whether this session has existed and has ended.
     #[must_use]
     pub fn is_over(&self, session: Session) -> bool {
         let inner = self.inner();
@@ -120,7 +122,7 @@ impl Oracle {
         })
     }
 
-    /// This host runs as this member.
+    /// Records that the member `id` runs on `host`.
     pub fn note_member(&self, id: ConductorId, host: Host) {
         self.inner().members.insert(id, host);
     }
@@ -231,12 +233,12 @@ fn describe(node: NodeId, record: Option<&NodeRecord>) -> String {
     )
 }
 
-/// Shows the oracle what a process applies.
+/// Reports the changes that one process applies to the oracle.
 pub struct Observer {
     host: Host,
     oracle: Oracle,
     state: OnceLock<StateView>,
-    /// The entry applied last, and the place of its last proposal in it.
+    /// The index of the entry applied last, and the position of its last applied proposal.
     last: Mutex<(u64, u64)>,
     plant: Plant,
 }
@@ -254,14 +256,15 @@ impl Observer {
         }
     }
 
-    /// From now on it can show what changed. Entries that a start applies again were seen in the life before.
+    /// Starts reporting changes. The entries that a start replays before this call were already
+    /// reported by the previous process.
     pub fn attach(&self, state: StateView) {
         // Attached once, right after the start.
         self.state.set(state).ok();
     }
 }
 
-/// The planted bug: a change that is in nobody's log.
+/// Implements `Plant::Diverge`: applies a change that is in no member's log.
 fn diverge(state: &StateView, index: LogIndex) {
     let mut state = state.write();
     let Some(node) = state.nodes().next().map(|record| record.id) else {
@@ -314,7 +317,7 @@ impl ChangeSink for Observer {
     }
 }
 
-/// The planted bug: a feed that does not hear of conductors.
+/// Implements `Plant::DeafFeed`: a change feed that drops all changes of conductors.
 pub struct Deaf(pub Arc<dyn ChangeSink>);
 
 impl ChangeSink for Deaf {

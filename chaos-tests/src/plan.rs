@@ -2,13 +2,14 @@
 
 use crate::plant::Plant;
 
-/// What kinds of trouble it likes.
+/// The kinds of faults that the nemesis injects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum Temper {
-    /// All of them.
+    /// All kinds of faults.
     #[default]
     Mixed,
-    /// Conductors that go on working without knowing that the others have gone on without them.
+    /// Mostly pauses and partitions, in which a conductor keeps working after the others have taken
+    /// over.
     Isolating,
 }
 
@@ -17,7 +18,7 @@ pub enum Temper {
 pub enum BadDay {
     /// Technicians switch the machines off; some are overheated.
     SwitchedOff,
-    /// The same, after the operator has held all corrections.
+    /// Technicians switch the machines off after the operator has held all corrections.
     PlannedWork,
     /// The rack loses its power for some seconds.
     ShortOutage,
@@ -33,20 +34,20 @@ pub enum BadDay {
     Rotation,
 }
 
-/// What a run is made of.
+/// The parameters of one simulation run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Plan {
-    /// Decides everything.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// Conductors.
+    /// The number of conductors.
     pub conductors: u64,
-    /// Machines.
+    /// The number of machines that are only switched on and off.
     pub machines: u64,
     /// Further machines, which run provisioning flows.
     pub flow_machines: u64,
-    /// How long trouble lasts, in simulated milliseconds; zero for a run without any.
+    /// How long faults are injected, in simulated milliseconds; zero for a run without faults.
     pub trouble_ms: u64,
-    /// What kinds of trouble.
+    /// The kinds of faults to inject.
     pub temper: Temper,
     /// A bug to plant.
     pub plant: Plant,
@@ -55,7 +56,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Three conductors, six machines and twenty seconds of trouble.
+    /// Returns a plan with three conductors, six machines and twenty seconds of faults.
     #[must_use]
     pub const fn of(seed: u64) -> Self {
         Self {
@@ -70,7 +71,7 @@ impl Plan {
         }
     }
 
-    /// The same with six more machines that run flows, and a minute of trouble.
+    /// Like `of`, with six more machines that run flows, and a minute of faults.
     #[must_use]
     pub const fn with_flows(seed: u64) -> Self {
         Self {

@@ -1,31 +1,32 @@
-//! Bugs that are planted to show that the harness catches them. They live in the harness alone: production has no
-//! switch for them.
+//! Bugs that are planted to show that the harness catches them. They exist only in the harness:
+//! production has no switch for them.
 
 use std::fmt;
 
 /// A planted bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum Plant {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// Conductors act without a lease: both checks find one that never ends.
+    /// Conductors act without a lease: both lease checks see a lease that never expires.
     SkipLeaseCheck,
-    /// Disks report as synced what they only hold in their buffers; most of it becomes durable later.
+    /// Disks acknowledge a sync while the data is only in their buffers; most of the data becomes
+    /// durable later.
     AckBeforeSync,
     /// A conductor switches a machine off without an intent, now and then.
     StrayCommand,
-    /// Reads are answered from memory, without asking the leader how far it is.
+    /// Reads are served from local memory, without getting the commit index from the leader.
     StaleReads,
-    /// One member changes its state by itself.
+    /// One member changes its state without a log entry.
     Diverge,
-    /// Conductors do not hear that others came or went.
+    /// Conductors are not notified when other conductors join or leave.
     DeafFeed,
-    /// Conductors read no machine by themselves.
+    /// Power sync is disabled.
     NoSync,
-    /// Some events are called told that were never sent.
+    /// Some power events are reported as delivered although they were never sent.
     LoseEvents,
-    /// Every batch of events is sent by two notifiers, which know nothing of each other.
+    /// Every batch of power events is sent twice, as by two independent notifiers.
     TwoNotifiers,
     /// In flows: the deploy agent gets another step in place of the one that erases disks.
     SkipErase,

@@ -1,6 +1,7 @@
-//! Chance, all of it from one seed: splitmix64 (Steele, Lea, Flood, 2014), split by name.
+//! Random numbers from one seed: splitmix64 (Steele, Lea, Flood, 2014), split into named streams.
 //!
-//! Every part of the world draws from a stream of its own, so that one more draw in one part shifts nothing in another.
+//! Every part of the world has a stream of its own, so that an extra draw in one part does not
+//! affect the others.
 
 /// A stream of random numbers.
 #[derive(Clone, Debug)]
@@ -23,7 +24,8 @@ impl Rng {
         Self { seed: state, state }
     }
 
-    /// The stream called `name` below this one, whatever was drawn from this one.
+    /// Derives the stream called `name`, which does not depend on how many numbers this stream has
+    /// produced.
     #[must_use]
     pub fn child(&self, name: &str) -> Self {
         let named = name.bytes().fold(self.seed, |hash, byte| {
@@ -48,12 +50,12 @@ impl Rng {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// True in `percent` of a hundred cases.
+    /// Returns true with a probability of `percent` percent.
     pub const fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// One of these; `None` of none.
+    /// Returns a random element, or `None` if the slice is empty.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> Option<&'a T> {
         let index = self.below(from.len() as u64);
         usize::try_from(index)

@@ -1,5 +1,5 @@
-//! A run from its seed to its verdict: a cluster is founded, machines are enrolled, trouble comes, trouble ends,
-//! everything heals, and the invariants are checked.
+//! One run of the simulation: a cluster is started, machines are enrolled, faults are injected and
+//! undone, everything heals, and the invariants are checked.
 
 use crate::bad_days;
 use crate::flows::FlowMachine;
@@ -17,22 +17,23 @@ const FOUNDING_LIMIT_MS: u64 = 20_000;
 /// How long the enrolment of all machines may take.
 const ENROLMENT_LIMIT_MS: u64 = 30_000;
 
-/// How long everything may take to heal: sessions, takeovers, a power fault's recovery and a power change after it.
+/// How long everything may take to heal: sessions, takeovers, a power fault's recovery and a power
+/// change after it.
 const HEALING_LIMIT_MS: u64 = 90_000;
 
-/// How long flows may take after that to come to rest: a callback timeout, and a clean-up that pauses
-/// for 120 s.
+/// How long flows may take after the healing to reach a stable state: a callback timeout, and a
+/// clean-up that pauses for 120 s.
 const SETTLING_LIMIT_MS: u64 = 180_000;
 
-/// For how long it must then stay healed: two rounds of power sync.
+/// How long the world must then stay healed: two rounds of power sync.
 const STEADY_MS: u64 = 7_000;
 
-/// What came of a run.
+/// The results of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
-    /// The plan.
+    /// The parameters of the run.
     pub plan: Plan,
-    /// What was broken; empty for a good run.
+    /// The violated invariants; empty for a good run.
     pub violations: Vec<Violation>,
     /// The whole trace.
     pub trace: Vec<String>,
@@ -44,9 +45,9 @@ pub struct Report {
     pub entries: u64,
     /// Commands that reached machines.
     pub commands: usize,
-    /// How often the clients were told what.
+    /// The number of client requests, by kind of result.
     pub answers: BTreeMap<&'static str, u64>,
-    /// How often each kind of trouble was made.
+    /// The number of injected faults, by kind.
     pub injections: BTreeMap<&'static str, u64>,
     /// The flows that have reached their target, by kind.
     pub completed: BTreeMap<&'static str, u64>,
@@ -89,7 +90,7 @@ pub fn run(plan: Plan) -> Report {
     report(&world, plan, violations)
 }
 
-/// Founds the cluster and enrolls every machine, without any trouble.
+/// Starts the cluster and enrolls every machine, without any faults.
 fn prologue(world: &mut World) -> Result<(), String> {
     for host in world.hosts() {
         world.start(host);
@@ -139,7 +140,7 @@ fn prologue(world: &mut World) -> Result<(), String> {
     Ok(())
 }
 
-/// Clients at work and things going wrong.
+/// Runs the clients while the nemesis injects faults, and then undoes the faults.
 fn trouble(world: &mut World, plan: Plan) {
     let trouble_ms = plan.trouble_ms;
     world.clients_work = true;
@@ -161,7 +162,8 @@ fn settle(world: &mut World) {
     if healed {
         world.trace().note("everything has healed");
         world.wait(SETTLING_LIMIT_MS, 100, is_quiet);
-        // A machine that is found to differ in the next round had only seemed so.
+        // Keep running, because the next round of power sync may still find a machine that differs
+        // from its record.
         world.wait(STEADY_MS, 1000, |_| false);
         world.wait(STEADY_MS, 100, is_quiet);
     }

@@ -1,4 +1,5 @@
-//! The options of simulated conductors: the defaults, with waits so short that a run of half a minute sees many of them.
+//! The options of simulated conductors: the defaults, with timers so short that they fire many
+//! times in a run of half a minute.
 
 use crate::plant::Plant;
 use crate::world::net::Host;
@@ -15,7 +16,8 @@ pub const SESSIONS: SessionPeriods = SessionPeriods {
     ttl: Duration::from_millis(500),
 };
 
-/// Entries between two snapshots: a run writes some hundreds, so members that were away get snapshots.
+/// Entries between two snapshots. A run writes a few hundred, so members that were down have to
+/// install snapshots.
 pub const SNAPSHOT_EVERY: u64 = 60;
 
 /// Entries kept behind a snapshot.
@@ -54,7 +56,8 @@ pub fn conductor(name: &str, host: Host, plant: Plant, fast_track: bool) -> Sett
     }
 }
 
-/// A predecessor's request to the compute service may arrive until its time limit and its lease are over.
+/// A previous notifier's request to the compute service may still arrive until its timeout and its
+/// lease have expired.
 fn outbox() -> OutboxSettings {
     OutboxSettings {
         backoff_max: Duration::from_secs(2),

@@ -1,8 +1,8 @@
-//! What is on its way: events in the order in which they are due, and of one moment in the order in which they were sent.
+//! A queue of pending events, ordered by due time and then by the order in which they were sent.
 
 use std::collections::BTreeMap;
 
-/// See the module.
+/// Pending events of type `E`, each with the simulated time at which it is due.
 pub struct Timeline<E> {
     now: u64,
     sent: u64,
@@ -25,7 +25,7 @@ impl<E> Timeline<E> {
         self.now
     }
 
-    /// Time goes on.
+    /// Sets the current time.
     pub const fn advance(&mut self, now: u64) {
         self.now = now;
     }
@@ -41,13 +41,14 @@ impl<E> Timeline<E> {
         self.send_at(self.now + delay_ms, event);
     }
 
-    /// The next event that is due by now. Whatever is done about it may send others that are due at once.
+    /// Removes and returns the next event that is due. Handling an event may send others that are
+    /// due immediately.
     pub fn take_due(&mut self) -> Option<E> {
         let entry = self.due.first_entry()?;
         (entry.key().0 <= self.now).then(|| entry.remove())
     }
 
-    /// Everything that is on its way, in order, due or not.
+    /// Removes and returns all pending events in order, due or not.
     pub fn take_all(&mut self) -> Vec<E> {
         std::mem::take(&mut self.due).into_values().collect()
     }
@@ -66,7 +67,7 @@ mod tests {
         assert_eq!(timeline.take_due(), None);
         timeline.advance(2);
         assert_eq!(timeline.take_due(), Some("early"));
-        // Sent now and due at once, but behind what was sent before.
+        // Due immediately, but queued behind the events that were sent earlier.
         timeline.send(0, "meanwhile");
         assert_eq!(timeline.take_due(), Some("early too"));
         assert_eq!(timeline.take_due(), Some("meanwhile"));

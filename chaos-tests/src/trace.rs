@@ -1,6 +1,7 @@
-//! What happened, in order: one line for each thing worth telling, and a hash over all of them.
+//! The trace of a run: one line for each notable event, in order, and a hash over all lines.
 //!
-//! Two runs of one seed must have the same trace. The hash is what tests compare; the lines say where two runs part.
+//! Two runs of one seed must have the same trace. Tests compare the hash; the lines show where two
+//! runs diverge.
 
 use baton_model::ids::NodeId;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,7 +35,7 @@ struct Inner {
     hash: u64,
 }
 
-/// The trace of one run, and the world's time. Clones are the same trace.
+/// The trace of one run, and the world's time. Clones share their state.
 #[derive(Clone)]
 pub struct Trace(Arc<Mutex<Inner>>);
 
@@ -59,7 +60,7 @@ impl Trace {
         self.inner().now
     }
 
-    /// Time goes on.
+    /// Sets the current time.
     pub fn set_now(&self, now: u64) {
         self.inner().now = now;
     }
@@ -87,7 +88,8 @@ impl Trace {
     }
 }
 
-/// Where two traces part: the line's number and both lines. `None` if they are the same.
+/// Returns the number of the first line in which two traces differ, and both lines. `None` if the
+/// traces are equal.
 #[must_use]
 pub fn first_difference(one: &[String], other: &[String]) -> Option<(usize, String, String)> {
     let end = "(the trace ends here)".to_owned();

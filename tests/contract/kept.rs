@@ -1,12 +1,15 @@
-//! What programs rely on stands in the files beside this one, a line for each thing. A test of each kind reads them from the code and
-//! calls [`keep`]: what has worked in one version works in every later one. CONTRIBUTING.md says what to do when such a test fails.
+//! The files in this directory list the interfaces that other programs rely on, one per line. For
+//! each kind, a test collects the current list from the code and calls [`keep`], so that anything
+//! that worked in one version works in every later one. CONTRIBUTING.md explains what to do when
+//! such a test fails.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Fails if a line of `file` does not work any more, or if something new has no line yet.
+/// Fails if a line of `file` no longer works, or if a new item has no line yet.
 ///
-/// `today` is all that there is, and `works` tells whether a line of an earlier version still holds.
+/// `today` lists all current items, and `works` returns whether a line from an earlier version
+/// still holds.
 pub(crate) fn keep(file: &str, today: &BTreeSet<String>, works: impl Fn(&str) -> bool) {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let path = here

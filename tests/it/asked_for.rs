@@ -1,8 +1,10 @@
-//! No power edge that neither a user nor policy asked for: what the simulator's journals hold is compared with what came
-//! through the API, and with what power sync says it forced. Every test that stops its cluster ends with it.
+//! Checks that every power change was caused by a user or by power sync. The simulator's journals
+//! are compared with the API requests and the corrections in the conductors' logs. Every test that
+//! stops its cluster ends with this check.
 //!
-//! The witnesses do not depend on one another: the machines' journals, the front of the API, which notes a request before
-//! the owner hears of it, and the plugs that were pulled. A command that the node's core makes up is in none of the others.
+//! The sources are independent: the machines' journals, the API layer, which logs a request before
+//! it reaches the owner, and the manual switches by the test. A spurious command of the node core
+//! appears only in the journals.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -14,7 +16,8 @@ use std::process::Command;
 /// Entries that a machine's journal keeps.
 const KEPT: u64 = 64;
 
-/// A verb of provisioning may reboot a machine for each of its steps; no test walks through more of them at once.
+/// The power changes allowed for one provision verb. A verb may reboot a machine for each of its
+/// steps, and no test runs more steps at once.
 const OF_A_VERB: u64 = 8;
 
 /// The commands that change a machine's power, as the journal calls them.
@@ -27,12 +30,12 @@ const EVERY: [&str; 6] = [
     "power soft reset",
 ];
 
-/// What may have happened to a machine, by the words of the journal.
+/// The commands and power changes that are allowed for a machine, named as in the journal.
 #[derive(Default, Debug)]
 struct Allowed {
     commands: BTreeSet<&'static str>,
     edges: BTreeMap<&'static str, u64>,
-    /// States that power sync says it forced, how often.
+    /// How often power sync has logged a correction to each state.
     forced: BTreeMap<&'static str, u64>,
 }
 
@@ -44,7 +47,7 @@ impl Allowed {
         }
     }
 
-    /// What this request of a user covers.
+    /// Allows the commands and power changes that this user request may cause.
     fn ask(&mut self, asked: &str) {
         match asked {
             "power on" => self.add(&["power on"], &["on"], 1),
@@ -58,7 +61,7 @@ impl Allowed {
                 let commands = EVERY;
                 self.add(&commands, &["off", "on", "reset"], 1);
             }
-            // With `automated_clean` off, as `baton dev` has it, these look and change nothing.
+            // With `automated_clean` off, as in `baton dev`, these verbs change no power state.
             "manage" | "provide" | "adopt" | "abort" | "unhold" => {}
             "inject nmi" => self.add(&["power diag"], &["nmi"], 1),
             _verb => {
@@ -72,7 +75,7 @@ impl Allowed {
         let (state, commands): (_, &[_]) = match recorded {
             "power on" => ("on", &["power on"]),
             "power off" => ("off", &["power off"]),
-            // A machine that is to be rebooting is switched on.
+            // A machine whose recorded state is a reboot is switched on.
             _ => ("on", &EVERY),
         };
         self.add(commands, &[state], 1);
@@ -89,7 +92,7 @@ impl Allowed {
         }
     }
 
-    /// Everything in this machine's journal that is not covered.
+    /// Describes each entry of this machine's journal that is not allowed.
     fn misses(&self, machine: &str, journal: &Value) -> Vec<String> {
         let entries = journal["entries"].as_array().expect("a list").clone();
         let by_others =
@@ -117,7 +120,7 @@ impl Allowed {
                 ));
             }
         }
-        // Power sync forces a machine that left its recorded state, which then somebody else has done.
+        // Power sync may correct a machine only if something other than baton has switched it.
         let is_whole = journal["written"].as_u64() <= Some(KEPT);
         let asked = |state: &str| {
             let forced = self.forced.get(state).copied().unwrap_or_default();
@@ -135,13 +138,13 @@ impl Allowed {
     }
 }
 
-/// What stands behind `name=` in a line of the log.
+/// Returns the value after `name=` in a log line, up to `until`.
 fn field<'a>(line: &'a str, name: &str, until: &str) -> Option<&'a str> {
     let rest = line.split_once(&format!(" {name}="))?.1;
     Some(rest.split_once(until).map_or(rest, |(value, _)| value))
 }
 
-/// What was asked for and forced, by the node's uuid.
+/// Collects the logged requests and corrections, by the node's UUID.
 fn allowed(logs: &str) -> BTreeMap<String, Allowed> {
     let mut all: BTreeMap<String, Allowed> = BTreeMap::new();
     for line in logs.lines() {
@@ -159,9 +162,9 @@ fn allowed(logs: &str) -> BTreeMap<String, Allowed> {
     all
 }
 
-/// What the simulated machines of this cluster were told or did without anybody having asked for it.
+/// Describes each command and power change of the simulated machines that nobody requested.
 pub(crate) fn unasked(dev: &Dev) -> Vec<String> {
-    // The journals first: whatever is in them was noted before.
+    // Read the journals before the logs, so that the cause of each entry has already been logged.
     let control = dev.control();
     let list = get(control, "/v1/machines?limit=1000").expect("the simulator answers");
     let machines = list["machines"].as_array().expect("a list").clone();
@@ -181,7 +184,7 @@ pub(crate) fn unasked(dev: &Dev) -> Vec<String> {
             .find(|nodes| !nodes.is_empty())
     });
     let logs = allowed(&dev.logs());
-    // Nobody knows any more which machines the deleted nodes had.
+    // The machines of deleted nodes are unknown, so their requests count for every machine.
     let known: BTreeSet<&str> = nodes
         .values()
         .filter_map(|node| node["uuid"].as_str())

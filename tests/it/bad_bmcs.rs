@@ -1,5 +1,6 @@
-//! Bad BMCs through the whole: a running cluster, nodes that its API made, and what an operator reads in `last_error`.
-//! The rows of the first table of `docs/reference/bad-bmcs.md` are read from there, those of the second are played one by one.
+//! End-to-end tests of faulty BMCs: a running cluster, nodes created through its API, and the text
+//! that an operator reads in `last_error`. The cases of the first table of
+//! `docs/reference/bad-bmcs.md` are read from that file; those of the second are coded one by one.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -12,11 +13,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 const TABLE: &str = include_str!("../../docs/reference/bad-bmcs.md");
-/// Machines that speak IPMI, and that speak Redfish: those of the table, and those of [`Bench::play_the_rest`].
+/// The numbers of IPMI and Redfish machines, enough for the cases of both tables.
 const IPMI: u32 = 11;
 const REDFISH: u32 = 16;
 
-/// Case, protocol and words of each row of the first table.
+/// Returns the case, the protocol and the expected error text of each row of the first table.
 fn rows() -> Vec<(&'static str, &'static str, &'static str)> {
     let table = TABLE.split("\n## ").nth(1).expect("the first section");
     let rows = table.lines().filter(|line| line.starts_with("| ")).skip(1);
@@ -30,9 +31,9 @@ fn rows() -> Vec<(&'static str, &'static str, &'static str)> {
 
 struct Bench {
     dev: Dev,
-    /// The next machine of each kind that is well.
+    /// The number of the next unused machine of each protocol.
     next: BTreeMap<&'static str, u32>,
-    /// The authority of the simulated machines under another name.
+    /// The path of a copy of the simulated BMCs' CA certificate.
     same_ca: String,
 }
 
@@ -50,7 +51,7 @@ impl Bench {
         ];
         arguments.extend(["--personality", "idrac"]);
         let dev = Dev::start_with(nodes, data, &arguments);
-        // Patience is for production.
+        // Shorten the timeouts, whose defaults are meant for production.
         for conductor in dev.conductors() {
             let file = data.join(format!("conductor-{conductor}/baton.toml"));
             let text = std::fs::read_to_string(&file).expect("readable");
@@ -70,7 +71,7 @@ impl Bench {
         Self { dev, next, same_ca }
     }
 
-    /// A machine that is well so far, by its number.
+    /// Returns the number of a machine that has no fault yet.
     fn machine(&mut self, protocol: &'static str) -> u32 {
         let next = self.next.get_mut(protocol).expect("ipmi or redfish");
         *next += 1;
@@ -91,7 +92,7 @@ impl Bench {
             .expect("the simulator does it");
     }
 
-    /// Sets faults, and ends what the conductors have open there.
+    /// Sets faults on a BMC, and ends its open sessions.
     fn fault(&self, machine: u32, faults: &Value) {
         self.control("PUT", machine, "faults", faults);
         self.control("DELETE", machine, "sessions", &Value::Null);
@@ -101,7 +102,7 @@ impl Bench {
         self.patch_all(node, &[(key, value)]);
     }
 
-    /// New `driver_info` for the same BMC.
+    /// Changes `driver_info` without changing the BMC, which forces a new connection.
     fn reconnect(&self, node: &str) {
         let ca = ("redfish_verify_ca", &*self.same_ca);
         self.patch_all(node, &[ca, ("redfish_password", "password")]);
@@ -124,7 +125,8 @@ impl Bench {
         });
     }
 
-    /// Plays a row of the first table at a machine of its own; the node's name.
+    /// Injects the case of a row of the first table into an unused machine. Returns the node's
+    /// name.
     fn play(&mut self, case: &str, protocol: &'static str) -> String {
         let machine = self.machine(protocol);
         let node = name(machine);
@@ -139,7 +141,8 @@ impl Bench {
                     machine,
                     &json!({"kind": "lockout", "after": 1, "for_ms": 600_000}),
                 );
-                // One bad password locks it; the right one, which is tried at once, finds it locked.
+                // One wrong password locks the account, so the correct password is refused right
+                // afterwards.
                 self.patch(&node, "redfish_password", "outdated");
                 self.reads(&node, "refused user");
                 self.patch(&node, "redfish_password", "password");
@@ -155,7 +158,7 @@ impl Bench {
                 self.fault(machine, &json!({"kind": "session-full"}));
             }
             "busy" => self.fault(machine, &json!({"kind": "busy", "retry_after_s": 1})),
-            // Only new connections notice these two; a node with new driver_info makes one.
+            // These two faults affect only new connections, which a change of `driver_info` forces.
             "speaks TLS 1.0 only" => {
                 self.fault(machine, &json!({"kind": "old-tls"}));
                 self.reconnect(&node);
@@ -179,7 +182,8 @@ impl Bench {
         node
     }
 
-    /// All errors that the node ever had. Its `last_error` is cleared by the next read that succeeds.
+    /// Returns the node's history, which keeps all errors. The next successful read clears
+    /// `last_error`.
     fn history(&self, node: &str) -> Option<String> {
         let all = get(
             self.dev.api(1),
@@ -188,7 +192,7 @@ impl Bench {
         Some(all.to_string())
     }
 
-    /// Waits until these words are in the node's `last_error`; the node.
+    /// Waits until the node's `last_error` contains this text, and returns the node.
     fn reads(&self, node: &str, words: &str) -> Value {
         let mut seen = Value::Null;
         let mut turns = 0;
@@ -203,7 +207,8 @@ impl Bench {
         })
     }
 
-    /// The same, and that power sync gave up in these words too.
+    /// Waits until the node has a power fault, with this text in `last_error` and
+    /// `maintenance_reason`.
     fn faults(&self, node: &str, words: &str) {
         eventually(
             &format!("{node} to be in maintenance for `{words}`"),
@@ -253,16 +258,16 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     }
     assert!(played.len() >= 16, "{played:?}");
 
-    // A machine that answers and does not say what it is.
+    // A BMC that responds but reports an unknown power state.
     let vague = name(bench.machine("redfish"));
     let null = json!({"kind": "wrong-state", "reports": "unknown"});
     bench.fault(number(&vague), &null);
-    // Two that say yes and do nothing, and one that restarts while it is told something.
+    // Two BMCs that accept commands and ignore them, and two that restart around a command.
     let deaf = [name(bench.machine("ipmi")), name(bench.machine("redfish"))];
     for node in &deaf {
         bench.fault(number(node), &json!({"kind": "ignores-commands"}));
         bench.power(node, "power on");
-        // It stands until the second read after it, so it is looked for at once.
+        // The error is cleared by the second read after it, so check it immediately.
         bench.reads(node, "Failed to set node power state to power on");
     }
     let restarts = [name(bench.machine("ipmi")), name(bench.machine("redfish"))];
@@ -270,7 +275,8 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
         bench.fault(number(node), &json!({"kind": "reboot", "for_ms": 1500}));
         bench.power(node, "power on");
     }
-    // Bad, and good enough: late ones, one that loses datagrams. And some that are well, one of which is pulled off.
+    // Tolerable faults: a slow BMC, and one that loses datagrams. And healthy machines, one of
+    // which is switched by hand.
     let late = name(bench.machine("redfish"));
     bench.fault(
         number(&late),
@@ -284,7 +290,7 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     let fine = [late, lossy, odd.clone(), pulled.clone()];
     let flapping = [name(bench.machine("ipmi")), name(bench.machine("redfish"))];
 
-    // A second node for a machine that is somebody's already.
+    // A second node for a machine that already has one.
     let first = &bench.dev.nodes(1)[&odd];
     let twin = json!({"name": "twin", "driver": "ipmi", "driver_info": {
         "ipmi_address": first["driver_info"]["ipmi_address"],
@@ -301,7 +307,7 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     bench.faults(&vague, "reports no power state");
     bench.reads("twin", "two nodes cannot control one machine");
     assert_eq!(bench.dev.nodes(1)["twin"]["provision_state"], "enroll");
-    // Either it was told again, or the user reads that it was not; never is the record wrong.
+    // Either the command was retried, or the user sees an error. The record is never wrong.
     for node in &restarts {
         eventually(&format!("{node} to be what its record says"), || {
             let shown = bench.dev.nodes(1).remove(node)?;
@@ -312,8 +318,10 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
                 .then_some(())
         });
     }
-    // Two that say on for two seconds and off for two, and are off all the time. Two reads that agree are believed, and what
-    // follows from them moves no machine. The lie ends there: one that is told again when the node recovers is believed.
+    // Two BMCs that report on and off for two seconds each, while their machines are always off.
+    // baton trusts two reads that agree, and the resulting correction changes no machine. The fault
+    // is then removed, because baton would accept a wrong state that is reported again when the
+    // node recovers.
     for node in &flapping {
         let lie = json!({"kind": "flapping", "period_ms": 4000});
         bench.fault(number(node), &lie);
@@ -342,7 +350,7 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     }
     assert_eq!(bench.dev.machine(&pulled)["power"], "off");
 
-    // Who asks for help sends what is known of them, and no password.
+    // A support bundle describes the failing nodes and contains no password.
     let (config, bundle) = (
         data.path().join("conductor-1/baton.toml"),
         data.path().join("bundle.json"),
@@ -363,7 +371,8 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
         "the BMCs' password is in it"
     );
 
-    // An operator who acts on the words is heard at once: by new credentials, a right address, other ways to log in.
+    // A node recovers immediately when the operator follows the error message: with new
+    // credentials, the right address, or another login method.
     for (case, node, _) in &played {
         let of = number(node);
         let redfish = of >= IPMI;
@@ -434,7 +443,8 @@ fn listens(port: u16) {
     });
 }
 
-/// The BMC of OpenIPMI with user `admin` and password `secret`; its port.
+/// Starts OpenIPMI's simulated BMC with user `admin` and password `secret`. Returns the process and
+/// its port.
 fn ipmi_sim(dir: &Path) -> (Running, u16) {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
     let port = socket.local_addr().expect("bound").port();
@@ -462,7 +472,7 @@ fn ipmi_sim(dir: &Path) -> (Running, u16) {
 /// bcrypt of `correct-horse-battery`, at the lowest cost.
 const HASH: &str = "$2b$04$ndh8GIRUggRxsCeW7/jOverUYhhid81Jr6yNzMWtxA8nEMUpJ2t6y";
 
-/// OpenStack's Redfish emulator with user `admin`; its port.
+/// Starts OpenStack's Redfish emulator with user `admin`. Returns the process and its port.
 fn sushy_emulator(dir: &Path) -> (Running, u16) {
     let local = Path::new(env!("CARGO_MANIFEST_DIR")).join(".venv/bin/sushy-emulator");
     let program = Some(local).filter(|file| file.is_file());
@@ -485,7 +495,7 @@ fn sushy_emulator(dir: &Path) -> (Running, u16) {
     )
 }
 
-/// A TLS server of OpenSSL with a certificate that it signed itself; its port.
+/// Starts an OpenSSL TLS server with a self-signed certificate. Returns the process and its port.
 fn s_server(dir: &Path, name: &str, more: &[&str]) -> (Running, u16) {
     let openssl = PathBuf::from("openssl");
     let at = |end: &str| dir.join(format!("{name}.{end}")).display().to_string();
@@ -531,8 +541,9 @@ fn s_server(dir: &Path, name: &str, more: &[&str]) -> (Running, u16) {
     (run(&openssl, &arguments), port)
 }
 
-/// The real client enrolls machines behind other people's BMCs with wrong passwords, a TLS of long ago and a certificate
-/// that is not the one which was given; it reads why, corrects what can be corrected, and goes on.
+/// The real client enrolls machines behind third-party BMC implementations, with wrong passwords,
+/// an obsolete TLS version and an unexpected certificate. The test checks each error, corrects the
+/// passwords, and continues.
 #[test]
 fn real_peers_refuse_and_the_record_says_so() {
     let data = tempfile::tempdir().expect("a directory");
@@ -551,7 +562,7 @@ fn real_peers_refuse_and_the_record_says_so() {
     for port in [sushy, old, new] {
         listens(port);
     }
-    // What the operator was given is the certificate of before.
+    // The operator has configured an outdated certificate.
     let ca = dir.join("old.pem").display().to_string();
     let tls = |port: u16| {
         vec![

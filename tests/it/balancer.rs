@@ -1,4 +1,5 @@
-//! The load balancer of the runbook: clients use one address, and do not notice that a conductor has died.
+//! The load balancer of the runbook: clients use one address, and do not notice that a conductor
+//! has died.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -53,7 +54,7 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     }
     rack.leader();
 
-    // As the runbook has it, but for the addresses.
+    // Use the runbook's configuration, with only the addresses replaced.
     let (_, rest) = RUNBOOK.split_once("```haproxy\n").unwrap();
     let (text, _) = rest.split_once("```").unwrap();
     let port = TcpListener::bind("127.0.0.1:0")
@@ -79,7 +80,7 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     eventually("an answer", || asks().then_some(()));
     let leader = rack.leader();
     rack.at_mut(leader).kill();
-    // A client repeats what was under way, and has peace as soon as the balancer knows.
+    // Requests may fail until the balancer has detected the dead conductor; afterwards all succeed.
     eventually("peace", || (0..10).all(|_| asks()).then_some(()));
     for _ in 0..20 {
         assert!(asks());
@@ -102,7 +103,7 @@ fn asks(port: u16, certs: &Path) -> bool {
     answer.status.success() && answer.stdout.starts_with(b"{\"nodes\":[")
 }
 
-/// One request of a client that knows the shared name only.
+/// Sends one request as a client that uses only the cluster's shared host name.
 fn request(port: u16, certs: &Path) -> Output {
     let url = format!("https://baremetal.example:{port}/v1/nodes");
     let place = format!("baremetal.example:{port}:127.0.0.1:{port}");

@@ -45,7 +45,7 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
             "runbook create --name {runbook} --steps {steps} --extra baseline=true"
         ));
     }
-    // These speak Redfish.
+    // These nodes use Redfish.
     for number in [3, 4, 5] {
         baremetal(&format!(
             "node add trait sim-0000{number} CUSTOM_WEB CUSTOM_ODD"
@@ -88,7 +88,7 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
     baton("--apply CUSTOM_WEB sim-00003", true, &["1 of 1 machines"]);
     baton("*", true, &["WEB: 2 matching, 1 differing, 0 unknown"]);
 
-    // A setting is changed at the machine.
+    // Change a setting directly at the BMC.
     let node = get(dev.api(1), "/v1/nodes/sim-00004").expect("the node");
     let info = |key: &str| node["driver_info"][key].as_str().expect("a text");
     let url = format!(
@@ -125,7 +125,7 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
         &["untold (missing)", "no machine needs a change"],
     );
 
-    // No step brings this version, so the second machine is not tried.
+    // No step installs this version, so the first machine fails and the second is not tried.
     baremetal(r#"runbook set CUSTOM_WEB --extra baseline={"bmc":"99"}"#);
     let stops = [
         "2 firmware bmc",
@@ -175,7 +175,8 @@ fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
     apply.args(["baseline", "--apply=CUSTOM_WEB", "*", "--at-once=4"]);
     apply.arg(format!("--admin=127.0.0.1:{}", dev.admin(1)));
     let applying = std::thread::spawn(move || apply.output().expect("baton starts"));
-    // A command whose task is not recorded yet would stay in doubt (ADR 33).
+    // Wait for the tasks: a command whose task is not recorded yet would keep an unknown outcome
+    // after the kill (ADR 33).
     eventually("the tasks on conductor 2", || {
         let nodes = get(
             dev.api(1),

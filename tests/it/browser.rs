@@ -1,4 +1,4 @@
-//! The page of one conductor in a real browser.
+//! The dashboard of one conductor in a real browser.
 
 use crate::support::on_path;
 use std::io::{Read as _, Write as _};
@@ -37,7 +37,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // This closes its input, which ends it.
+        // `wait` closes the script's standard input, which makes it exit.
         drop(self.0.wait());
     }
 }

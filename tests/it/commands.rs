@@ -1,11 +1,11 @@
-//! Every command that the real client has is run against baton, by its own list of commands: one that a newer client
-//! brings fails this test until somebody has looked at it.
+//! Runs every command of the real client against baton. The list of commands comes from the client,
+//! so a command that a newer client adds fails this test until it is covered.
 
 use crate::support::{Client, Dev, get};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// Verbs that `walk` takes machines through, state by state.
+/// Commands that the tests in `walk.rs` cover.
 const WALKED: [&str; 16] = [
     "node abort",
     "node adopt",
@@ -46,7 +46,7 @@ fn words(line: &str) -> Vec<String> {
 }
 
 impl Session<'_> {
-    /// Notes which command a line is: the longest that it begins with.
+    /// Marks the command of a line as covered: the longest known command that the line begins with.
     fn note(&mut self, words: &[String]) {
         let command = (1..=words.len())
             .rev()
@@ -70,7 +70,7 @@ impl Session<'_> {
         assert!(told.contains(why), "{line}: {told}");
     }
 
-    /// A command that makes something; its uuid.
+    /// Runs a command that creates a resource, and returns the UUID.
     fn make(&mut self, line: &str) -> String {
         let words = words(line);
         self.note(&words);
@@ -79,7 +79,7 @@ impl Session<'_> {
         made["uuid"].as_str().expect("a uuid").to_owned()
     }
 
-    /// List, show, set, unset and delete of what was made.
+    /// Lists, shows, sets, unsets and deletes a resource.
     fn keep(&mut self, kind: &str, id: &str) {
         self.run(&format!("{kind} list"));
         self.run(&format!("{kind} show {id}"));
@@ -252,7 +252,7 @@ fn lists(s: &mut Session<'_>) {
     s.run("node delete from-file");
 }
 
-/// What takes a BMC.
+/// Runs the commands that need a BMC.
 fn machine(s: &mut Session<'_>) {
     let nodes = s.dev.nodes(1);
     let name = nodes.keys().next().expect("a simulated machine").clone();

@@ -1,11 +1,11 @@
-//! The compute service of `baton dev` hears of every power change, whoever dies.
+//! The compute service of `baton dev` receives every power change, even if a conductor dies.
 
 use crate::support::{Dev, eventually, exchange, get};
 use serde_json::Value;
 
 const INSTANCE: &str = "11111111-2222-4333-8444-555555555555";
 
-/// Whether the compute service records the server as on; `None` as long as it has not heard of it.
+/// Whether the compute service records the server as on; `None` before its first power event.
 fn recorded(port: u16) -> Option<bool> {
     get(port, "/control/servers")?["servers"][INSTANCE]["on"].as_bool()
 }
@@ -46,7 +46,7 @@ fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_w
     dev.kill(victim);
     faults("{}").expect("the fault is taken away");
     let survivor = victim % 3 + 1;
-    // The successor waits until nothing of the dead one can arrive any more.
+    // The next conductor first waits until no request of the dead conductor can arrive any more.
     eventually("compute to hear that the machine is off", || {
         (!recorded(compute)?).then_some(())
     });

@@ -1,4 +1,4 @@
-//! `baton config`: what a configuration means, before anything is started.
+//! `baton config`: checking and showing a configuration without starting a conductor.
 
 use crate::support::{BATON, on_path};
 use std::path::Path;
@@ -26,7 +26,7 @@ fn each_option_of_ironic_is_taken_or_has_a_reason() {
         .output()
         .expect("baton runs");
     let said = String::from_utf8_lossy(&checked.stderr);
-    // What is no TOML, and what is unknown.
+    // These codes report invalid TOML and unknown options.
     let unknown = said
         .lines()
         .filter(|line| line.contains("[CFG-102]") || line.contains("[CFG-103]"));

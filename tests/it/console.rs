@@ -1,4 +1,5 @@
-//! Serial consoles. The BMC is `ipmi_sim` of OpenIPMI, whose serial line is a connection to the test, or the simulator.
+//! Serial consoles. The BMC is `ipmi_sim` of OpenIPMI, whose serial line is a connection to the
+//! test, or the simulator.
 
 #![expect(clippy::expect_used, reason = "a test of real processes")]
 
@@ -18,7 +19,8 @@ fn start(command: &mut Command) -> Running {
     Running(quiet.spawn().expect("it starts"))
 }
 
-/// A BMC on this UDP port, and where it connects its serial line.
+/// Starts a BMC on this UDP port. Returns it, and the listener to which it connects its serial
+/// line.
 fn bmc(dir: &Path, port: u16) -> (Running, TcpListener) {
     let path = dir.display();
     let serial = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -69,7 +71,7 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
     let dir = tempfile::tempdir().expect("a directory");
     let (path, port) = (dir.path().display(), Place::loopback().port);
     let (_bmc, serial) = bmc(dir.path(), port + 4);
-    // The machine that never gets anywhere.
+    // A machine that prints a kernel panic forever.
     std::thread::spawn(move || {
         let (mut line, _) = serial.accept().expect("the BMC connects");
         while line
@@ -115,7 +117,7 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
                 })
             };
             has(port + 1, "/admin/v1/nodes/stuck", "the machine prints");
-            // A user joins the session of the boot.
+            // A user joins the console session that baton opened for the boot.
             exchange(
                 port,
                 "PUT",
@@ -142,7 +144,7 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
 
 const NODE: &str = "/v1/nodes/one";
 
-/// Asks below the node until a conductor is there to answer.
+/// Sends a request for a path below the node, and retries while no conductor can serve it.
 fn call(at: &Conductor, method: &str, path: &str, body: &Value) -> (u16, Value) {
     eventually(path, || {
         at.api(method, &format!("{NODE}{path}"), body)
@@ -162,7 +164,7 @@ fn enable(at: &Conductor, enabled: bool) {
     });
 }
 
-/// The output, once there is a session and it ends like this.
+/// Waits until the console has a session and its output ends with `end`. Returns the output.
 fn shows(at: &Conductor, end: &str) -> Value {
     eventually(&format!("the console to show `{end}`"), || {
         let output = read(at, "/output");
@@ -180,7 +182,7 @@ fn press(at: &Conductor, seen: &Value, keys: &str) -> u16 {
     .0
 }
 
-/// As Nova's serial proxy does it.
+/// Connects to the console like Nova's serial proxy.
 fn proxy(at: &Conductor) -> TcpStream {
     let info = &read(at, "")["console_info"];
     assert_eq!(info["type"], "socat");
@@ -198,8 +200,8 @@ fn receives(stream: &mut TcpStream, text: &str) {
     assert_eq!(String::from_utf8_lossy(&got), text);
 }
 
-/// Types more than one packet, and waits for the end of the echo. `ipmi_sim` drops the first packet of a session if the former
-/// session ended with the same packet number.
+/// Types more than one packet, and waits for the end of the echo. `ipmi_sim` drops the first packet
+/// of a session if the previous session ended with the same packet number.
 fn echoes(stream: &mut TcpStream) {
     stream
         .write_all(format!("{:>40}", "private!").as_bytes())
@@ -222,7 +224,8 @@ fn echoing(dir: &Path, port: u16) -> Running {
     bmc
 }
 
-/// Conductors with these options in `[console]`, and a node whose console is enabled; the port of its BMC.
+/// Starts conductors with these options in `[console]`, and creates a node whose console is
+/// enabled. Returns them with the BMC and its port.
 fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16) {
     let places: Vec<Place> = (0..conductors).map(|_| Place::loopback()).collect();
     let port = places[0].port + 4;
@@ -230,7 +233,7 @@ fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16)
     for one in &rack.conductors {
         let config = fs::read_to_string(one.config()).expect("readable");
         let config = config.replace("[conductor]", "enabled_console_interfaces = [\"fake\", \"ipmitool-socat\"]\nenabled_deploy_interfaces = [\"fake\"]\nenabled_boot_interfaces = [\"fake\"]\n[conductor]");
-        // A takeover that the test did not ask for would close its connections.
+        // An unplanned takeover would close the test's connections.
         let config = config.replace("[api]", "session_ttl_ms = 3000\n[api]");
         let more = format!(
             "audit_file = {:?}\n[console]\nsocat_address = \"127.0.0.1\"\n{options}\n",
@@ -271,7 +274,7 @@ fn users_of_all_conductors_share_a_console_that_survives_its_conductor() {
     assert_eq!(press(rack.at(1), &seen, &"x".repeat(5000)), 400);
     assert_eq!(press(rack.at(1), &json!({"cursor": "x"}), "x"), 400);
 
-    // Nova does this each time.
+    // Nova disables and enables the console for each request.
     enable(rack.at(1), false);
     assert_eq!(nova.read(&mut [0]).ok(), Some(0));
     enable(rack.at(1), true);
@@ -315,7 +318,7 @@ fn the_history_follows_the_node_but_not_to_a_tenant_who_comes_with_a_takeover() 
     let history = read(rack.at(other), "/history");
     assert_eq!(history["lines"][0]["text"], "private!");
 
-    // As in an upgrade: the node comes back to a conductor that has forgotten everything.
+    // As in an upgrade: the node comes back to a conductor that has restarted and lost its memory.
     rack.at(other).cluster_ok(&["drain", &host]);
     assert_eq!(read(rack.at(other), "/history"), history);
     rack.at_mut(first).stop();
@@ -326,7 +329,8 @@ fn the_history_follows_the_node_but_not_to_a_tenant_who_comes_with_a_takeover() 
     });
     assert_eq!(read(rack.at(other), "/history"), history);
 
-    // The record is then the same as before, and the dead conductor has told nobody to erase anything.
+    // After both changes the record is the same as before, and the dead conductor cannot have
+    // triggered an erasure.
     copied();
     rack.at_mut(first).kill();
     for change in [
@@ -442,7 +446,7 @@ fn the_page_and_a_terminal_share_the_console_of_a_simulated_machine() {
         .args([script, BATON, &admin])
         .status();
     assert!(status.expect("Python starts").success());
-    // No port is open unless the operator asks for one.
+    // No port is open unless the operator configures one.
     let shown = dev.baremetal(1, &["node", "console", "show", "sim-00000"]);
     assert_eq!(shown["console_info"]["type"], "baton");
     dev.stop();

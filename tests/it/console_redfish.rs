@@ -14,7 +14,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-/// A Redfish machine for each of these personalities.
+/// Starts `baton dev` with a Redfish machine for each of these personalities.
 fn dev(data: &TempDir, conductors: &str, personalities: &[&str]) -> (Dev, Vec<Node>) {
     let count = u32::try_from(personalities.len()).unwrap();
     let arguments = [
@@ -81,7 +81,7 @@ impl Node {
         self.enable(true);
     }
 
-    /// The output, once this field of it has these words.
+    /// Waits until this field of the console output contains `expected`, and returns the output.
     fn has(&self, field: &str, words: &str) -> Value {
         let mut last = Value::Null;
         eventually(
@@ -142,7 +142,7 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
         node.has("text", "still here");
         let machine = dev.machine(&node.name);
         assert_eq!(machine["power"], "off");
-        // The simulator has an escape key that no vendor file knows.
+        // The simulator has an escape key that no vendor file lists.
         node.press("\x1epower on\r");
         node.has("problem", "SSH: ");
         assert_eq!(dev.machine(&node.name)["edges"], machine["edges"]);
@@ -160,7 +160,8 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
     dev.stop();
 }
 
-/// An SSH server that is started for each connection, with the users `admin` and `console`. It never runs as root.
+/// An SSH server that is started for each connection, with the users `admin` and `console`. It
+/// never runs as root.
 struct Server {
     dir: TempDir,
     listener: TcpListener,
@@ -168,7 +169,8 @@ struct Server {
 }
 
 impl Server {
-    /// With a host key of this type, which the node trusts. PAM wants this password.
+    /// Prepares a server with a host key of this type, which the node trusts. PAM accepts this
+    /// password for `admin`.
     fn of(node: &Node, key: &str, password: &str) -> Self {
         let me = rustix::process::getuid();
         let user = if me.is_root() { 65534 } else { me.as_raw() };
@@ -324,7 +326,8 @@ fn another_host_key_gets_no_password_and_a_refused_one_is_sent_once() {
     });
     assert!(server.listener.accept().is_err());
 
-    // Whoever does not know the password cannot run commands with it.
+    // Changing the command removes the stored password, so a user who lacks the password cannot run
+    // commands with it.
     node.send(
         "PATCH",
         "",

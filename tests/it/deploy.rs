@@ -1,10 +1,11 @@
-//! Simulated machines are deployed with the real client: they fetch what baton serves, and a simulated deploy agent works in them.
+//! Simulated machines are deployed with the real client: they fetch what baton serves, and a
+//! simulated deploy agent works in them.
 
 use crate::support::{Client, Dev, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::process::Command;
 
-/// The node of this driver, with the image of `baton dev`.
+/// Returns the name of the node with this driver, after giving it the image of `baton dev`.
 pub(crate) fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
     let nodes = dev.nodes(1);
     let node = nodes.values().find(|node| node["driver"] == driver);
@@ -18,7 +19,8 @@ pub(crate) fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
     name.to_owned()
 }
 
-/// Waits for a state in which nothing goes on any more.
+/// Waits until the node is unlocked and in `state` or a failed state, and asserts that it is
+/// `state`.
 pub(crate) fn reaches(dev: &Dev, conductor: u8, name: &str, state: &str) -> Value {
     let node = eventually(&format!("{name} to be {state}"), || {
         let node = dev.nodes(conductor).remove(name)?;
@@ -43,7 +45,7 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
         assert_eq!(node["power_state"], "power on");
         assert_eq!(dev.machine(&name)["power"], "on");
         assert_eq!(node["driver_internal_info"].get("agent_url"), None);
-        // The owner says what was seen of the machine.
+        // The owner's timeline shows the machine's activity.
         let live = get(dev.admin(1), &format!("/admin/v1/nodes/{name}")).expect("it answers");
         let timeline = live["live"]["timeline"].to_string();
         for seen in [
@@ -53,7 +55,7 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
         ] {
             assert!(timeline.contains(seen), "{seen}: {timeline}");
         }
-        // And the history says it in short, also after a takeover.
+        // The history has a summary, which also survives a takeover.
         let history = client
             .table(&["node", "history", "list", &name, "--long"])
             .to_string();
@@ -62,7 +64,7 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
             "{history}"
         );
         if driver == "ipmi" {
-            // An IPMI machine takes a command every five seconds only.
+            // An IPMI machine accepts only one command every five seconds.
             continue;
         }
         client.run(&["node", "rebuild", &name]);
@@ -144,7 +146,7 @@ fn strangers_get_nothing() {
         .expect("a uuid")
         .to_owned();
     let files = dev.api(1) + 3;
-    // Machines reach their files and the calls of agents there, and nothing else.
+    // This port serves only boot files and the agent API, and refuses callers without a token.
     assert_eq!(get(files, "/v1/nodes"), None);
     assert_eq!(get(files, &format!("/{uuid}/guessed/boot.iso")), None);
     assert_eq!(get(files, &format!("/v1/lookup?node_uuid={uuid}")), None);
@@ -177,7 +179,7 @@ fn a_machine_that_nobody_has_enrolled_gets_a_node_when_it_boots() {
         .status()
         .expect("ipmitool is missing: run scripts/setup");
     assert!(status.success());
-    // Somebody presses its button.
+    // Press its power button.
     let number = &machine["machine"];
     let button = format!("/v1/machines/{number}/power");
     exchange(dev.control(), "PUT", &button, r#"{"state": "on"}"#).expect("pressed");

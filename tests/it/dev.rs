@@ -1,4 +1,5 @@
-//! What a new user does: start `baton dev`, look around, pull plugs, kill conductors.
+//! A new user's first steps: start `baton dev`, list nodes, switch machines by hand, kill
+//! conductors.
 
 use crate::support::{BATON, Dev, eventually, exchange, get};
 use serde_json::Value;
@@ -15,7 +16,7 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start(6, data.path());
 
-    // Everything is enrolled and known, half by IPMI and half by Redfish.
+    // All machines are enrolled and have a power state; half use IPMI and half Redfish.
     let listed = dev.baremetal(1, &["node", "list", "--long"]);
     let listed = listed.as_array().expect("a list");
     assert_eq!(listed.len(), 6);
@@ -38,7 +39,8 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         "******"
     );
 
-    // A backup holds passwords: who may read the data gets one without configuration, other local processes get none.
+    // A backup contains passwords. A user who can read the data directory gets one without
+    // configuration; other local processes are refused.
     assert!(get(dev.admin(1), "/admin/v1/members").is_some());
     assert!(get(dev.admin(1), "/admin/v1/cluster/backup").is_none());
     let saved = Command::new(BATON)
@@ -58,7 +60,7 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         assert_eq!(dev.machine(name)["power"], "on");
     }
 
-    // A machine switched off behind everybody's back is switched on again.
+    // A machine that is switched off by hand is switched on again.
     for name in [ipmi, redfish] {
         let number = dev.machine(name)["machine"].clone();
         exchange(
@@ -74,7 +76,8 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         });
     }
 
-    // The leader dies. The others go on, and commands for its machines are carried out by their new owners.
+    // The leader dies. The others go on, and commands for its machines are carried out by their new
+    // owners.
     let leader =
         get(dev.admin(1), "/admin/v1/cluster").expect("the admin endpoint answers")["leader"]
             .clone();
@@ -110,7 +113,7 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         ],
     );
 
-    // It comes back with everything, what happened meanwhile included.
+    // The conductor comes back with all records, including the changes made while it was down.
     dev.restart(&command);
     eventually("the killed conductor to know it all", || {
         let nodes = dev.nodes(victim);

@@ -1,5 +1,5 @@
-//! A node whose driver or interface is no longer enabled is shown, listed, edited and deleted, hears clearly why nothing can
-//! be done with it, and stops nobody else.
+//! A node whose driver or interface is no longer enabled can be shown, listed, edited and deleted.
+//! Actions on it are refused with a clear reason, and other nodes are not affected.
 
 use crate::support::{Client, Dev, eventually, exchange};
 use serde_json::Value;
@@ -43,7 +43,7 @@ fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
                 .then_some(())
         });
     }
-    // One is in the middle of its cleaning when its driver goes.
+    // One node is in the middle of a cleaning when its driver is disabled.
     let hold = r#"[{"interface": "power", "step": "hold"}]"#;
     client.run(&["node", "clean", "held", "--clean-steps", hold]);
     client.run(&["node", "power", "on", &ipmi]);
@@ -88,7 +88,7 @@ fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
         client.run(&["node", "maintenance", "set", name]);
         client.run(&["node", "maintenance", "unset", name]);
         client.table(&["node", "validate", name]);
-        // Nothing is begun for it, and the reason is told.
+        // Actions on the node are refused, with the reason.
         let told = client.refused(&["node", "power", "on", name]);
         assert!(told.contains("hardware type(s): "), "{told}");
     }
@@ -106,7 +106,7 @@ fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
         );
     }
 
-    // The others go on: power is kept true and commands are carried out.
+    // Other nodes still work: power sync corrects them, and commands are executed.
     let number = dev.machine(&ipmi)["machine"].to_string();
     let power = format!("/v1/machines/{number}/power");
     exchange(dev.control(), "PUT", &power, r#"{"state": "off"}"#).expect("the plug is pulled");

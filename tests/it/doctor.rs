@@ -1,4 +1,4 @@
-//! What the command line says of single nodes, and of the whole fleet as it is now.
+//! The command line's reports on single nodes, and on the current state of the whole fleet.
 
 use crate::support::{BATON, Client, Dev, Running, eventually};
 use serde_json::Value;
@@ -47,7 +47,7 @@ fn a_node_that_cannot_be_deployed_is_told_with_every_reason() {
     dev.stop();
 }
 
-/// Inspects a node over Redfish; what is known of its machine then.
+/// Inspects a node over Redfish, and returns its `properties`.
 fn inspected(dev: &Dev, client: &mut Client, node: &str) -> Value {
     client.run(&["node", "inspect", node]);
     eventually("the inspection", || {

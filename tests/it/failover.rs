@@ -1,5 +1,5 @@
-//! The leader is killed while clients read and command machines: each of their calls sees at most one error that tells when
-//! to try again, and then succeeds.
+//! The leader is killed while clients read and command machines: each of their calls gets at most
+//! one 503 with `Retry-After`, and then succeeds.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -9,10 +9,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-/// Clients at work, each with a machine of its own.
+/// The number of concurrent clients, each with a machine of its own.
 const CLIENTS: usize = 4;
 
-/// Repeats one call until it succeeds, as clients do; how often it was told to try again later.
+/// Retries one call until it succeeds, as clients do. Returns the number of 503 responses.
 #[expect(
     clippy::disallowed_methods,
     reason = "a client waits as long as it was told"
@@ -23,14 +23,15 @@ fn call(
     (method, path, body): (&str, &str, &str),
 ) -> Result<u32, String> {
     let mut put_off = 0;
-    // A machine whose last work was under way at the kill is locked until that is over.
+    // A machine whose last work was in flight at the kill is locked until that work ends.
     for attempt in 0..60 {
         let (status, text) = send(ports, turn + attempt, method, path, body);
         let head = text.to_ascii_lowercase();
         match status {
             200 | 202 => return Ok(put_off),
             503 if head.contains("\r\nretry-after: 1\r\n") => put_off += 1,
-            // Whoever had the connection is dead, or the machine is locked by this client's own last command.
+            // The conductor that had the connection is dead, or the machine is locked by this
+            // client's own last command.
             0 | 409 => {}
             _ => return Err(format!("{method} {path}: {text}")),
         }

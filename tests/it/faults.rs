@@ -1,5 +1,5 @@
-//! Faults of processes, disks and clocks, on one cluster of three conductors: after each, what was acknowledged is
-//! there, and everybody is back.
+//! Faults of processes, disks and clocks, on one cluster of three conductors: after each fault, all
+//! acknowledged writes exist and all conductors are back.
 
 use crate::identity;
 use crate::rack::{Conductor, Place, Rack};
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// The library that makes faults in a process.
+/// Compiles the fault injection library, and returns its path.
 fn faults_library(dir: &Path) -> PathBuf {
     let library = dir.join("libfaults.so");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("chaos-tests/src/blackbox/faults.c");
@@ -57,7 +57,7 @@ fn a_cluster_survives_what_happens_to_one_of_its_processes_disks_and_clocks() {
     rack.stop_all();
 }
 
-/// kill -9 of the leader, and of one that follows.
+/// kill -9 of the leader, and of a follower.
 fn kills(rack: &mut Rack) {
     for leads in [true, false] {
         let leader = rack.leader();
@@ -65,14 +65,15 @@ fn kills(rack: &mut Rack) {
         let other = victim % 3 + 1;
         rack.at_mut(victim).kill();
         rack.write(other);
-        // It is started while its old session may still live, and must not wait long for that.
+        // The conductor restarts while its old session may still be valid, and must not wait long
+        // for that to expire.
         rack.at_mut(victim).start();
         rack.write(victim);
         rack.settle();
     }
 }
 
-/// How often a conductor began a life, as another one knows it.
+/// Returns the incarnation (session number) of a conductor, as another conductor reports it.
 pub(crate) fn lives(rack: &Rack, number: usize) -> u64 {
     let (host, other) = (rack.at(number).host.clone(), rack.at(number % 3 + 1));
     let members = other.admin("/admin/v1/members").expect("it answers");
@@ -92,14 +93,14 @@ fn pauses(rack: &mut Rack) {
         rack.write(leader % 3 + 1);
         rack.settle();
         if length == 3000 {
-            // The others did not wait for it: it came back in a new life.
+            // The others ended its session, so it came back with a new incarnation.
             assert!(lives(rack, leader) > before, "nobody took over from it");
         }
         rack.write(leader);
     }
 }
 
-/// Power cut of everything.
+/// Kills all conductors at once.
 fn all_at_once(rack: &mut Rack) {
     rack.write(1);
     for conductor in &mut rack.conductors {
@@ -109,7 +110,8 @@ fn all_at_once(rack: &mut Rack) {
     rack.write(2);
 }
 
-/// One conductor's wall clock is an hour ahead, then two hours behind: nothing happens.
+/// One conductor's wall clock jumps an hour ahead, and another's two hours back. Sessions and
+/// leadership are not affected.
 fn stepped_clock(rack: &mut Rack) {
     let leader = rack.leader();
     let term = |rack: &Rack| {
@@ -138,7 +140,7 @@ fn stepped_clock(rack: &mut Rack) {
     );
 }
 
-/// An fsync fails: the process says so and ends, and comes back when the disk is well.
+/// An fsync fails: the process logs the error and exits, and comes back when the disk works again.
 fn failing_sync(rack: &mut Rack) {
     let victim = rack.leader();
     let other = victim % 3 + 1;
@@ -156,7 +158,8 @@ fn failing_sync(rack: &mut Rack) {
     rack.settle();
 }
 
-/// The store of one conductor is damaged: its peers rebuild it under a new id, in the same start.
+/// The store of one conductor is damaged: during the same start, it is rebuilt from its peers under
+/// a new id.
 fn damaged_store(rack: &mut Rack) {
     let victim = rack.leader() % 3 + 1;
     let old = rack.at(victim).id().expect("it answers");
@@ -188,7 +191,8 @@ fn damaged_store(rack: &mut Rack) {
     );
 }
 
-/// An operator drains a conductor: it stays drained when it is killed and comes back, until it is undrained.
+/// An operator drains a conductor: it stays drained when it is killed and comes back, until it is
+/// undrained.
 fn drains(rack: &mut Rack) {
     let victim = rack.leader() % 3 + 1;
     let host = rack.at(victim).host.clone();
@@ -249,7 +253,7 @@ impl SmallDisk {
         self.0.join("filler")
     }
 
-    /// Takes whatever is left, down to the last page.
+    /// Fills the remaining space, down to the last page.
     fn fill(&self) {
         let filler = self.filler();
         let mut size = SMALL_MIB << 20;
@@ -312,7 +316,8 @@ fn full_disks_end_conductors_and_cost_nothing() {
     rack.settle();
     rack.write(3);
 
-    // All three at once: they end, and end again for as long as there is no room. Then everything is there.
+    // All three disks at once: the conductors fail to start while the disks are full. Afterwards no
+    // data is missing.
     let ids: Vec<_> = (1..=3).map(|number| rack.at(number).id()).collect();
     for disk in &disks {
         disk.fill();

@@ -1,5 +1,6 @@
-//! A conductor that is stopped between its last look at the lease and the packet, and goes on after its nodes were taken
-//! over, changes nothing on any machine: the BMC itself refuses what it sends.
+//! A conductor that is paused between its last lease check and the sending of a command, and
+//! resumes after its nodes were taken over, changes nothing on any machine: the BMC itself refuses
+//! the command.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -38,18 +39,21 @@ fn a_conductor_stopped_before_the_packet_and_continued_after_takeover_changes_no
     stopped_before_the_packet(Duration::ZERO);
 }
 
-/// Far beyond every time limit of sessions, elections and commands. It runs beside the other tests of processes.
+/// A pause far beyond every timeout of sessions, elections and commands. The test runs in parallel
+/// with the other process tests.
 #[test]
 fn the_same_after_a_minute() {
     stopped_before_the_packet(Duration::from_secs(60));
 }
 
-/// Stops a conductor at the door until its work was finished by others, and `at_least` so long.
+/// Pauses a conductor right before it sends its commands, until others have finished its work and
+/// for `at_least`.
 fn stopped_before_the_packet(at_least: Duration) {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start(12, data.path());
 
-    // The conductor that owns machines of both kinds is started again with a place to stop at.
+    // Restart a conductor that owns machines of both kinds, with a hook that can block its
+    // commands.
     let owned = |dev: &Dev, conductor: u8| -> BTreeMap<String, Vec<String>> {
         let mut by_driver = BTreeMap::<String, Vec<String>>::new();
         for (name, node) in dev.nodes(conductor % 3 + 1) {
@@ -71,12 +75,14 @@ fn stopped_before_the_packet(at_least: Duration) {
     let hold = data.path().join("hold");
     let command = dev.kill(victim);
     dev.restart_with(&command, &[("BATON_HOLD_WRITES", &hold)]);
-    // The others take it for the owner a little longer than it lived, so it is asked itself.
+    // The others still list it as the owner shortly after its death, so query the conductor itself
+    // too.
     eventually("it to own them again", || {
         (!dev.nodes(victim).is_empty() && owned(&dev, victim).len() == 2).then_some(())
     });
 
-    // Both commands have been announced and have passed the last look at the lease. Then the process is stopped.
+    // Block both commands after they were announced and have passed the last lease check. Then
+    // pause the process.
     std::fs::write(&hold, "").expect("writable");
     for name in &names {
         ask(dev.api(survivor), name, "power on");
@@ -89,7 +95,7 @@ fn stopped_before_the_packet(at_least: Duration) {
     dev.signal_restarted("-STOP");
     let stopped = Instant::now();
 
-    // The survivors finish what was begun, and then the machines are wanted off.
+    // The survivors finish the power-on, and then the user switches the machines off.
     settle(&dev, survivor, &names, "power on");
     for name in &names {
         ask(dev.api(survivor), name, "power off");
@@ -121,7 +127,7 @@ fn stopped_before_the_packet(at_least: Duration) {
     for name in &names {
         assert_eq!(dev.machine(name)["power"], "off");
     }
-    // It works again as if nothing had been.
+    // The resumed conductor works normally again.
     for name in &names {
         ask(dev.api(victim), name, "power on");
     }

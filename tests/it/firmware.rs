@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
 
-/// What each firmware file has in it, and the SHA-1 of that (FIPS 180).
+/// The content of each firmware file, and its SHA-1 (FIPS 180).
 const CONTENT: &str = "abc";
 const SHA1: &str = "a9993e364706816aba3e25717850c26c9cd0d89d";
 
@@ -22,7 +22,7 @@ fn curl(arguments: &[&str]) -> String {
     String::from_utf8_lossy(&said.expect("curl is installed").stdout).into_owned()
 }
 
-/// The address of a new file where conductors may read it.
+/// Writes a file where conductors may read it, and returns its URL.
 fn file(dev: &Dev, name: &str, content: &str) -> String {
     let line = dev.line("image ");
     let (_, image) = line.trim().split_once("file://").expect("an image");
@@ -102,7 +102,7 @@ impl Machine {
         serde_json::from_str(&told).expect("JSON")
     }
 
-    /// Waits until the record knows the task of this number.
+    /// Waits until the record contains the task of this number.
     fn has_task(&self, dev: &Dev, number: u8) {
         eventually("the task", || {
             let node = get(dev.api(self.other), &format!("/v1/nodes/{}", self.name))?;
@@ -114,7 +114,7 @@ impl Machine {
         });
     }
 
-    /// Waits until the timeline has these words.
+    /// Waits until the node's timeline contains this text.
     fn sees(&self, dev: &Dev, words: &str) {
         eventually(words, || {
             let node = get(
@@ -148,7 +148,7 @@ fn a_bios_is_updated_once_although_its_conductor_dies() {
     let mut machine = Machine::new(&dev);
     let mut step = update(&dev, &["bios"], CONTENT);
     step["args"]["settings"][0]["checksum"] = SHA1.into();
-    // The address must still work when the test has found it.
+    // The wait keeps the file's URL valid until the test has fetched it.
     step["args"]["settings"][0]["wait"] = 2.into();
     machine.clean(&[step]);
     machine.has_task(&dev, 1);
@@ -216,7 +216,8 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     dev.stop();
 }
 
-/// Everything for one machine. Its conductor is killed during the task of this number.
+/// Runs all firmware and RAID steps on one machine. Its conductor is killed during the task of this
+/// number.
 fn walk(vendor: &str, task: u8) {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);
@@ -244,7 +245,7 @@ fn walk(vendor: &str, task: u8) {
     browser.shows(&view, r"Updating bmc Running, [1-9]\d? %.*Nextbios");
     machine.has_task(&dev, task);
     if task == 2 {
-        // Its download is over, so it is not begun anew.
+        // Wait until the download has ended, so that the takeover does not restart it.
         browser.shows(&view, r"Updating bios Running, [1-9]");
     }
     dev.kill(machine.owner);

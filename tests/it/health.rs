@@ -1,4 +1,4 @@
-//! A fan fails: everything that operators look at says so, on every conductor.
+//! A fan fails: every view for operators shows the failure, on every conductor.
 
 use crate::browser::Browser;
 use crate::deploy::reaches;
@@ -16,7 +16,7 @@ fn baton(dev: &Dev, words: &[&str]) -> String {
 fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start(2, data.path());
-    // One speaks IPMI, the other Redfish.
+    // One machine uses IPMI, the other Redfish.
     let names = ["sim-00000", "sim-00001"];
     let until_critical = |wanted: bool| {
         for name in names {

@@ -1,4 +1,5 @@
-//! Who a conductor is: one process, found where the membership says.
+//! The identity of a conductor: only one process may have it, at the address in the cluster's
+//! membership.
 
 use crate::faults::lives;
 use crate::rack::{Conductor, Place, Rack};
@@ -6,17 +7,17 @@ use crate::support::eventually;
 use std::path::Path;
 use std::process::Command;
 
-/// Processes that claim to be a conductor that runs.
+/// Starts second processes that claim the identity of a running conductor. Each must be refused.
 pub(crate) fn one_identity_twice(rack: &mut Rack, root: &Path) {
     let first = rack.at(1);
     let id = first.id().expect("it answers");
-    // On its own directory.
+    // With the same data directory.
     let mut twin = Conductor::new(&first.host, Place::loopback(), &root.join("twin"), "");
     let config = std::fs::read_to_string(first.config()).expect("there");
     std::fs::write(twin.config(), &config).expect("written");
     let said = twin.start_and_fail();
     assert!(said.contains("in use by another process"), "{said}");
-    // On a copy of it, everything else alike.
+    // With a copy of the directory, and otherwise the same configuration.
     let copy = twin.data();
     let copied = Command::new("cp")
         .arg("-r")
@@ -30,7 +31,8 @@ pub(crate) fn one_identity_twice(rack: &mut Rack, root: &Path) {
     std::fs::write(twin.config(), moved).expect("written");
     let said = twin.start_and_fail();
     assert!(said.contains("already running"), "{said}");
-    // Its host name, with an empty directory: it waits for the first one's end, and gives up.
+    // With the same host name and an empty directory: the process waits for the first one to end,
+    // and gives up.
     std::fs::remove_dir_all(&copy).expect("removed");
     twin.configure(&format!("join = [\"{}\"]", rack.at(2).place.peer()));
     let refused = twin.cluster_error(&["join"]);
@@ -40,8 +42,8 @@ pub(crate) fn one_identity_twice(rack: &mut Rack, root: &Path) {
     assert_eq!(rack.at(1).id(), Some(id));
 }
 
-/// A second process on a copy of a conductor's data is started elsewhere while the first one is stopped: it gets no place,
-/// and ends once the first one goes on.
+/// A second process is started at another address on a copy of a conductor's data while the first
+/// process is paused. The second is not admitted, and exits once the first resumes.
 pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
     let leader = rack.leader();
     let victim = leader % 3 + 1;
@@ -64,7 +66,7 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
     rack.at(victim).signal("-CONT");
     let mut child = twin.child.take().expect("it was started");
     let ended = eventually("the end of the copy", || child.try_wait().expect("a child"));
-    // The service manager need not try again.
+    // This exit code keeps the service manager from restarting it.
     assert_eq!(ended.code(), Some(78), "{}", twin.log());
     let said = twin.log();
     assert!(said.contains("already running"), "{said}");
@@ -88,7 +90,8 @@ fn a_conductor_that_comes_back_under_another_address_is_found_there() {
     rack.stop_all();
 }
 
-/// A conductor is found elsewhere after a restart: it tells the others, whose files still have its old address.
+/// A conductor restarts at a new address and notifies the others, whose configuration files still
+/// have the old address.
 fn moves(rack: &mut Rack) {
     let mover = rack.leader() % 3 + 1;
     let host = rack.at(mover).host.clone();
@@ -109,7 +112,7 @@ fn moves(rack: &mut Rack) {
             (member["address"] == new.as_str()).then_some(())
         });
     }
-    // They reach it there when they begin anew, too.
+    // The others use the new address even after their own restart.
     let leader = rack.leader();
     rack.at_mut(leader).stop();
     rack.at_mut(leader).start();

@@ -12,7 +12,8 @@ use std::net::TcpListener;
 use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 
-/// A web server that answers with these statuses: its URL, and the requests that it has got.
+/// Starts a web server that responds with these statuses. Returns its URL and the requests that it
+/// receives.
 fn webhook(statuses: [u16; 2]) -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -91,7 +92,7 @@ fn an_inspection_with_hooks_and_rules_survives_its_conductor() {
         &actions.to_string(),
     ]);
 
-    // So the inspection goes on for a while after the agent has called.
+    // A slow BMC makes the inspection last for a while after the agent has called.
     let faults = format!("/v1/machines/{}/faults", dev.machine(&name)["machine"]);
     let slow = r#"{"kind": "slow", "min_ms": 400, "max_ms": 400}"#;
     exchange(dev.control(), "PUT", &faults, slow).unwrap();
@@ -166,7 +167,7 @@ fn only_awaited_machines_boot_the_ramdisk_and_one_without_ports_is_known_by_its_
     }
     assert!(boots_nothing(), "it has no node");
 
-    // This test is the agent that the site has booted.
+    // The test acts as an agent that was booted without baton.
     let report = |bmc: &str| {
         let inventory = json!({"interfaces": [{"mac_address": mac}], "bmc_address": bmc});
         let body = json!({"inventory": inventory, "data": "too large".repeat(200_000)});

@@ -7,7 +7,7 @@ use crate::support::{Dev, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::path::Path;
 
-/// Steps of the agent that end within a test, and steps that do not, in milliseconds.
+/// Durations of agent steps in milliseconds: one that ends within a test, and one that does not.
 const SHORT: &str = "100";
 const ENDLESS: &str = "600000";
 
@@ -186,7 +186,7 @@ impl<'a> Node<'a> {
         exchange(self.dev.control(), "PUT", &path, &state.to_string()).expect("a button");
     }
 
-    /// Lets power sync correct this machine twice, so that it has also looked at all others.
+    /// Lets power sync correct this machine twice, so that it has also read all other machines.
     fn await_power_sync(&self) {
         let was_on = self.is_on();
         for _ in 0..2 {
@@ -390,7 +390,7 @@ fn a_node_that_waits_for_its_agent_obeys_its_operator() {
     node.must("DELETE", "", &Value::Null);
     assert!(!dev.nodes(1).contains_key(node.name));
 
-    // The step that the agent is in does not survive, and neither does the deployment.
+    // A power-off kills the agent's running step, which fails the deployment.
     other.provision("active");
     other.waits_in("wait call-back", "write_image");
     other.switch("power off", "power off");

@@ -1,4 +1,5 @@
-//! API users of a real Keystone: what operators, projects and strangers may do, seen through openstacksdk.
+//! API users of a real Keystone: the permissions of operators, projects and unrelated users, tested
+//! through openstacksdk.
 
 use crate::rack::Place;
 use crate::support::{BATON, eventually, get, on_path};

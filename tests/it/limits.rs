@@ -1,4 +1,5 @@
-//! What no request does to a real conductor: exhaust its memory, or reach an operator's terminal.
+//! No request may exhaust the memory of a real conductor, or send control sequences to an
+//! operator's terminal.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -75,7 +76,7 @@ fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
     provide(port);
 
     let drive = |drive: &str| format!(r#"{{"target":"active","configdrive":{drive}}}"#);
-    // Objects with one key take the most memory for their text.
+    // Objects with one key take the most memory per byte of JSON.
     let nested = format!("{}0{},", r#"{"":"#.repeat(19), "}".repeat(19));
     let values = |count: usize| format!("[{}0]", nested.repeat(count / 20));
     let many = drive(&format!(r#"{{"user_data":{}}}"#, values(8_000_000)));

@@ -1,11 +1,12 @@
-//! A reload reaches a running conductor: every option that the table marks live changes something that `Process::reload` hands out.
+//! A reload reaches a running conductor: every option that the table marks live changes one of the
+//! values that `Process::reload` distributes.
 
 use baton_actors::Settings;
 use baton_api::ApiOptions;
 use baton_bmc::redfish::RedfishConfig;
 use baton_config::{Config, Environment, Spec};
 
-/// What `Process::reload` hands out.
+/// Formats the values that `Process::reload` distributes to the parts of a conductor.
 fn handed_out(config: &Config) -> String {
     let parts = (
         Settings::from(config),
@@ -45,8 +46,9 @@ fn with_another(base: &Config, spec: &Spec, file: &str) -> Config {
 
 #[test]
 fn every_option_that_is_marked_live_reaches_a_running_conductor() {
-    // Whether compute is told counts only where there is one, how long an agent is waited for only with a fast track, which
-    // runbook cleans only where one may, and how often sensors are read only where they are.
+    // Some options have an effect only together with another: power events need a Nova, the agent
+    // timeout needs fast track, the cleaning runbook needs a step source that allows runbooks, and
+    // the sensor interval needs sensor data.
     let file = "[nova]\nauth_type = \"none\"\nendpoint_override = \"http://nova\"\n[deploy]\nfast_track = true\n\
                 [conductor]\nautomated_cleaning_step_source = \"hybrid\"\n[sensor_data]\nsend_sensor_data = true\n";
     let base = Config::parse("", file, &Environment::empty()).expect("valid");

@@ -1,10 +1,10 @@
-//! Operators of Ironic look for locks with one `grep` on the log. It finds as much in baton's.
+//! Operators of Ironic find lock events with one `grep` on the log. The same works on baton's log.
 
 use crate::reload::rewrite;
 use crate::support::{Client, Dev, eventually};
 use std::process::Command;
 
-/// The recipe, as `docs/how-to/break-a-lock.md` has it.
+/// Returns the `grep` pattern from `docs/how-to/break-a-lock.md`.
 fn recipe() -> &'static str {
     let page = include_str!("../../docs/how-to/break-a-lock.md");
     let from = page.find("grep -E '").expect("the page has it") + "grep -E '".len();

@@ -69,7 +69,8 @@ impl Terminal {
         Self { exports, values }
     }
 
-    /// Runs a command. One whose output is shown only reads, and is repeated until it matches.
+    /// Runs a command. A command whose output the manual shows is read-only, and is retried until
+    /// its output matches.
     fn run(&mut self, example: &Example) {
         let mut command = example.command.clone();
         for (shown, real) in &self.values {
@@ -140,7 +141,7 @@ fn the_commands_of_the_tutorial_work() {
             .values()
             .all(|node| node["power_state"] == "power off")
     );
-    // On by request, off by the plug, on by power sync, and off by the last command.
+    // On by request, off by hand, on by power sync, and off by the last command.
     assert_eq!(dev.machine("sim-00007")["edges"], 4);
     dev.stop();
 }

@@ -1,4 +1,5 @@
-//! The life of a server in the networks of the simulated Neutron, asked for with the real client. `nova.rs` has the real services.
+//! The lifecycle of a server in the networks of the simulated Neutron, driven by the real client.
+//! `nova.rs` tests the real services.
 
 use crate::deploy::{machine, reaches};
 use crate::support::{BATON, Client, Dev, eventually, exchange, get};
@@ -67,7 +68,7 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     assert!(said.contains("Neutron has no port mistyped"), "{said}");
     client.run(&["node", "vif", "attach", &name, &cloud.user_port(&home)]);
 
-    // The machine is not started before its switch is set.
+    // The machine is not started before its switch port is configured.
     cloud.fault(|faults| faults.switches_wait = true);
     client.run(&["node", "deploy", &name]);
     eventually("the reason", || {
@@ -92,7 +93,8 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     reaches(&dev, 1, &name, "active");
     assert_eq!(networks(), [&*home]);
 
-    // A second network for the running instance: not over a card that leads elsewhere, but over a bond without an address of its own.
+    // A second network for the running instance: refused over a NIC in another physical network,
+    // but accepted over a bond without a MAC address of its own.
     let add = |number: u8, network: &str, group: &Value| {
         let port = json!({
             "node_uuid": uuid, "address": format!("02:00:00:00:01:0{number}"), "local_link_connection": link,
@@ -194,7 +196,7 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     let occupy_address = || cloud.neutron("POST", "ports", &rival)["port"]["id"].take();
     let rival = occupy_address();
     fails("The mac address is in use");
-    // As a deleted node leaves it behind.
+    // Make the conflicting port look like one that a deleted node has left behind.
     let rival = format!("ports/{}", rival.as_str().expect("an id"));
     drop(cloud.neutron(
         "PUT",
@@ -224,7 +226,7 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     dev.stop();
 }
 
-/// Ironic attaches no VIF without a Neutron, so another baton stands for it.
+/// Ironic attaches no VIF without a Neutron, so another baton is the source of the import.
 #[test]
 fn a_node_that_is_imported_keeps_its_vifs() {
     let data = tempfile::tempdir().expect("a directory");

@@ -1,4 +1,5 @@
-//! Notifications, through the real RabbitMQ to a listener of oslo.messaging. The scripts have the steps.
+//! Notifications, through the real RabbitMQ to a listener of oslo.messaging. The scenarios are in
+//! `tests/openstack/notifications.py`.
 
 use std::path::Path;
 use std::process::Command;

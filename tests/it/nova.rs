@@ -1,4 +1,4 @@
-//! The real Nova, Glance, Neutron, Cinder, Placement and Keystone, which know nothing of baton.
+//! baton with the real, unmodified Nova, Glance, Neutron, Cinder, Placement and Keystone.
 
 use crate::support::Dev;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -44,6 +44,6 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
         "the conductors have logged:\n{}",
         trouble.join("\n")
     );
-    // Not `stop`, which asks the API without a token.
+    // Not `stop`, which calls the API without a token.
     drop(dev);
 }

@@ -50,7 +50,7 @@ impl Swift {
         }
     }
 
-    /// A request below the account that must succeed.
+    /// Sends a request for a path below the account; the request must succeed.
     fn curl(&self, path: &str, arguments: &[&str]) -> String {
         let output = Command::new("curl")
             .args(["-fsS", "--noproxy", "*", "--cacert", &self.certificate])
@@ -72,12 +72,12 @@ impl Swift {
     }
 }
 
-/// A conductor that keeps drives and logs in a store, and a machine of it.
+/// A conductor that keeps config drives and logs in an object store, and one of its machines.
 struct Site {
     dev: Dev,
     client: Client,
     node: String,
-    /// A file with a config drive that no record could hold.
+    /// A file with a config drive that is too large for a record.
     drive: String,
     data: TempDir,
 }
@@ -114,7 +114,7 @@ impl Site {
     }
 
     fn is_refused(&self, words: &str) {
-        // Not with the client, which would try again for ten seconds.
+        // Not with the client, which would retry for ten seconds.
         let url = format!(
             "http://127.0.0.1:{}/v1/nodes/{}/states/provision",
             self.dev.api(1),

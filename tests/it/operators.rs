@@ -1,4 +1,4 @@
-//! What the runbooks tell operators to do, on real processes: every command of `baton cluster`.
+//! The operator procedures of the runbooks, on real processes: every command of `baton cluster`.
 
 use crate::rack::{Conductor, Place};
 use crate::support::eventually;
@@ -17,7 +17,7 @@ fn status(conductor: &Conductor) -> Option<Value> {
     serde_json::from_slice(&output.stdout).ok()
 }
 
-/// The members' roles by host name, voters first.
+/// Returns the host names of the voters and of the learners that are up.
 fn roles(conductor: &Conductor) -> Option<(Vec<String>, Vec<String>)> {
     let status = status(conductor)?;
     let members = status["members"].as_array()?;
@@ -47,7 +47,7 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut all: Vec<Conductor> = (1..=6).map(|n| conductor(dir.path(), n)).collect();
 
-    // A data directory of nobody is not started into a cluster of its own.
+    // A conductor with an uninitialised data directory does not start a cluster of its own.
     let said = all[0].start_and_fail();
     assert!(said.contains("baton cluster init"), "{said}");
     let made = all[0].cluster_ok(&["init"]);
@@ -74,7 +74,8 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
         "{table}"
     );
 
-    // A learner owns nodes like everybody else. One of six has none of 60 nodes in one of 10,000 runs.
+    // A learner owns nodes like any other member. The chance that one of six owns none of 60 nodes
+    // is 1 in 10,000.
     for n in 0..60 {
         eventually("a write", || {
             all[n % 6].enroll(&format!("n{n}")).then_some(())
@@ -102,7 +103,7 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
         (nodes_of("c6")? > 0).then_some(())
     });
 
-    // The leadership is moved from anywhere.
+    // Any member can request a transfer of leadership.
     let moved = all[4].cluster_ok(&["transfer-leader", "c3"]);
     assert!(moved.contains("is the leader now"), "{moved}");
     let leads = |host: &str| {
@@ -123,7 +124,8 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
             .contains("c9")
     );
 
-    // One leaves: its vote goes to the learner, its data is moved aside, and it may come back as a new member.
+    // A voter leaves: its vote goes to the learner, its data is moved aside, and it may come back
+    // as a new member.
     let leaver = roles(&all[0])
         .expect("it answers")
         .0
@@ -142,7 +144,7 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
     let said = all[number].start_and_fail();
     assert!(said.contains("not a member of a cluster"), "{said}");
 
-    // One dies for good and is removed; a live one is not removed without force.
+    // A dead conductor is removed; a live one is not removed without force.
     let alive = all[0].cluster_error(&["remove", "c3"]);
     assert!(alive.contains("is running"), "{alive}");
     let dead = (1..6)
@@ -164,7 +166,7 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
     });
     assert_eq!(gone, 4);
 
-    // It comes back with an old disk: it learns that it was removed.
+    // The removed conductor restarts with its old disk, and reports that it was removed.
     let said = all[dead].start_and_fail();
     assert!(said.contains("was removed from the cluster"), "{said}");
 
@@ -231,7 +233,7 @@ fn a_bulk_action_has_a_line_in_the_audit_log_for_each_node() {
     for name in ["n1", "n2"] {
         eventually("the node", || one.enroll(name).then_some(()));
     }
-    // Without a terminal it does not ask, as scripts expect.
+    // Without a terminal the command needs no confirmation, as scripts expect.
     let output = std::process::Command::new(crate::support::BATON)
         .args(["power", "on", "n[1-2]", "--config"])
         .arg(one.config())
@@ -256,7 +258,8 @@ fn assert_private(path: &Path) {
     }
 }
 
-/// Two of three conductors are gone with their disks: what the third knows is saved, and becomes a new cluster.
+/// Two of three conductors are lost with their disks: a stale backup of the third becomes a new
+/// cluster.
 #[test]
 fn a_lost_majority_is_replaced_by_what_the_last_one_knows() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -321,7 +324,7 @@ fn the_admin_endpoint_speaks_tls_to_those_who_know_its_authority() {
         None,
         "plain HTTP was answered"
     );
-    // By an address that its certificate is not for, it is nobody's.
+    // An address that the certificate does not cover is rejected.
     let address = one.place.admin();
     let refused = one.cluster_error(&["status", "--admin", &address]);
     assert!(refused.contains("certificate"), "{refused}");

@@ -1,4 +1,5 @@
-//! A real Ironic beside baton: both give the same answers, and nodes move from one to the other; see `scripts/oracle`.
+//! A real Ironic beside baton: both give the same responses, and nodes move from one to the other;
+//! see `scripts/oracle`.
 
 use crate::support::BATON;
 use std::path::Path;

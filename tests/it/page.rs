@@ -1,4 +1,4 @@
-//! The page for operators, as a browser shows it, and what Prometheus is told.
+//! The dashboard in a browser, the Prometheus alert rules, and the export of traces.
 
 use crate::rack::{Conductor, Place};
 use crate::support::{Dev, eventually, exchange, on_path};

@@ -5,7 +5,7 @@ use crate::support::{BATON, eventually, without_rights};
 use std::path::Path;
 use std::process::Command;
 
-/// Three namespaces on one bridge. The test stands on the bridge too and is never cut off.
+/// Three namespaces on one bridge. The test process is on the bridge too and is never cut off.
 struct Network {
     name: String,
     subnet: u32,
@@ -75,7 +75,7 @@ impl Network {
         }
     }
 
-    /// Nothing from `from` reaches `to` any more.
+    /// Drops all packets from `from` to `to`.
     fn cut(&self, from: usize, to: usize) {
         let space = self.space(u32::try_from(to).expect("small"));
         let from = self.ip(u32::try_from(from).expect("small"));
@@ -133,7 +133,7 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
     rack.start_all();
     rack.write(1);
 
-    // 1|2: the leader alone on its side.
+    // Partition the leader from both followers.
     let leader = rack.leader();
     let others = [leader % 3 + 1, (leader + 1) % 3 + 1];
     for other in others {
@@ -153,7 +153,7 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
     rack.settle();
     rack.write(leader);
 
-    // One way: the leader hears nobody, and everybody hears it.
+    // One way: packets to the leader are dropped, and packets from it arrive.
     let leader = rack.leader();
     let others = [leader % 3 + 1, (leader + 1) % 3 + 1];
     for other in others {
@@ -166,7 +166,8 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
     rack.settle();
     rack.write(leader);
 
-    // A bridge: two conductors that reach the third and not each other; one of them leads.
+    // A bridge: the leader and one follower cannot reach each other, and both reach the third
+    // conductor.
     let leader = rack.leader();
     let (bridge, far) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     network.cut(leader, far);
@@ -177,7 +178,7 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
     rack.settle();
     rack.write(far);
 
-    // Whoever has no certificate of the cluster is not heard.
+    // A conductor without a certificate of the cluster is refused.
     let mut stranger = Conductor::new(
         "c4",
         Place {

@@ -1,5 +1,6 @@
-//! Conductors as processes of their own, each with its configuration, its data and its network, to be killed, paused,
-//! cut off and given bad disks. The one harness of tests of whole clusters.
+//! The harness for tests of whole clusters: conductors as separate processes, each with its
+//! configuration, its data and its network. Tests can kill, pause and partition them, and give them
+//! faulty disks.
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -13,14 +14,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
-/// What every caller of an admin endpoint shows.
+/// The bearer token for the admin API.
 pub(crate) const TOKEN: &str = "open-sesame";
 
-/// Where a conductor runs.
+/// The address, the ports and the network namespace of a conductor.
 #[derive(Clone)]
 pub(crate) struct Place {
     pub(crate) ip: IpAddr,
-    /// The API; the admin endpoint and the peers' listener have the two ports behind it.
+    /// The API port. The admin endpoint and the peer listener use the next two ports.
     pub(crate) port: u16,
     /// A network namespace.
     pub(crate) namespace: Option<String>,
@@ -39,8 +40,9 @@ impl Place {
         self.address(1).to_string()
     }
 
-    /// Free ports on this machine, below those that the system hands out itself. The last port of their row is held until the
-    /// test ends, as `baton dev` does it: nobody else takes the row while a conductor is down.
+    /// Finds a block of ten local ports below the ephemeral range. Its last port stays bound until
+    /// the test ends, as in `baton dev`, so that no other test takes the block while a conductor is
+    /// down.
     pub(crate) fn loopback() -> Self {
         static NEXT: std::sync::atomic::AtomicU16 = std::sync::atomic::AtomicU16::new(0);
         let ip = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -70,7 +72,7 @@ pub(crate) struct Conductor {
     pub(crate) place: Place,
     pub(crate) dir: PathBuf,
     pub(crate) child: Option<Child>,
-    /// Set for every start.
+    /// A library for `LD_PRELOAD`, used at every start.
     pub(crate) preload: Option<PathBuf>,
 }
 
@@ -153,7 +155,7 @@ impl Conductor {
         self.child = Some(child);
     }
 
-    /// Runs it until it ends by itself; what it said.
+    /// Starts the conductor and waits until it fails. Returns the log of that run.
     pub(crate) fn start_and_fail(&mut self) -> String {
         let before = self.log().len();
         self.start();
@@ -167,7 +169,7 @@ impl Conductor {
         matches!(child.try_wait(), Ok(None))
     }
 
-    /// Waits until the process ends by itself, which is no success.
+    /// Waits until the process exits, and asserts that it has failed.
     pub(crate) fn wait_for_end(&mut self) {
         let mut child = self.child.take().expect("it was started");
         let host = self.host.clone();
@@ -187,7 +189,7 @@ impl Conductor {
         child.wait().unwrap();
     }
 
-    /// Stops it in order.
+    /// Stops the conductor gracefully.
     pub(crate) fn stop(&mut self) {
         self.signal("-TERM");
         let mut child = self.child.take().expect("it runs");
@@ -195,7 +197,8 @@ impl Conductor {
         assert!(status.success(), "{}: {}", self.host, self.log());
     }
 
-    // --- What it says -------------------------------------------------------------------------------
+    // --- What it
+    // says -------------------------------------------------------------------------------
 
     /// `baton cluster …` with this conductor's configuration.
     pub(crate) fn cluster(&self, arguments: &[&str]) -> Output {
@@ -204,7 +207,7 @@ impl Conductor {
         command.arg("--config").arg(self.config()).output().unwrap()
     }
 
-    /// The same; what it printed, which must be a success.
+    /// Like `cluster`, but asserts success and returns standard output.
     pub(crate) fn cluster_ok(&self, arguments: &[&str]) -> String {
         let output = self.cluster(arguments);
         let error = String::from_utf8_lossy(&output.stderr);
@@ -215,7 +218,7 @@ impl Conductor {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// The same; what it complained about.
+    /// Like `cluster`, but asserts failure and returns standard error.
     pub(crate) fn cluster_error(&self, arguments: &[&str]) -> String {
         let output = self.cluster(arguments);
         assert!(
@@ -246,12 +249,12 @@ impl Conductor {
         self.admin("/admin/v1/cluster")?["me"].as_u64()
     }
 
-    /// Whom it takes for the leader.
+    /// Returns the id of the leader, as this conductor reports it.
     pub(crate) fn leader(&self) -> Option<u64> {
         self.admin("/admin/v1/cluster")?["leader"].as_u64()
     }
 
-    /// Creates a node here; whether it was acknowledged.
+    /// Creates a node through this conductor. Returns whether the creation was acknowledged.
     pub(crate) fn enroll(&self, name: &str) -> bool {
         let body = json!({"name": name, "driver": "fake-hardware"});
         matches!(self.api("POST", "/v1/nodes", &body), Some((201, _)))
@@ -265,7 +268,7 @@ impl Conductor {
         Some(names.map(str::to_owned).collect())
     }
 
-    /// Which conductors it takes for alive, by host name.
+    /// Returns the host names of the conductors that this one reports as alive.
     pub(crate) fn alive(&self) -> Option<BTreeSet<String>> {
         let (_, list) = self.api("GET", "/v1/conductors", &Value::Null)?;
         let all = list["conductors"].as_array()?.iter();
@@ -293,7 +296,7 @@ impl Drop for Conductor {
     }
 }
 
-/// Conductors that found a cluster together, and what they have acknowledged.
+/// The initial members of a cluster, and the writes that they have acknowledged.
 pub(crate) struct Rack {
     pub(crate) conductors: Vec<Conductor>,
     acknowledged: BTreeSet<String>,
@@ -301,7 +304,8 @@ pub(crate) struct Rack {
 }
 
 impl Rack {
-    /// Founders at these places. `tls` has the certificates.
+    /// Configures the initial members at these endpoints. `tls` is the directory with the
+    /// certificates.
     pub(crate) fn found(root: &Path, places: &[Place], tls: Option<&Path>) -> Self {
         let mut peers = String::new();
         for (id, place) in (1..).zip(places) {
@@ -337,7 +341,7 @@ impl Rack {
         &mut self.conductors[number - 1]
     }
 
-    /// Writes through this conductor until it is acknowledged.
+    /// Creates a node through this conductor, and retries until the write is acknowledged.
     pub(crate) fn write(&mut self, number: usize) {
         self.tried += 1;
         let name = format!("n{}", self.tried);
@@ -346,7 +350,7 @@ impl Rack {
         eventually(
             &format!("a write through {host} to be acknowledged"),
             || {
-                // A try that was not acknowledged may have been made all the same.
+                // An attempt without an acknowledgement may still have succeeded.
                 let known = || conductor.nodes().is_some_and(|nodes| nodes.contains(&name));
                 (conductor.enroll(&name) || known()).then_some(())
             },
@@ -354,7 +358,8 @@ impl Rack {
         self.acknowledged.insert(name);
     }
 
-    /// Waits until all running conductors are alive in each other's eyes, and know everything that was acknowledged.
+    /// Waits until all running conductors report each other as alive, and have all acknowledged
+    /// writes.
     pub(crate) fn settle(&mut self) {
         let running: Vec<&Conductor> = self
             .conductors
@@ -374,7 +379,7 @@ impl Rack {
         }
     }
 
-    /// The number of the leader, on which all that run agree.
+    /// Waits until all running conductors agree on a leader, and returns its number.
     pub(crate) fn leader(&self) -> usize {
         eventually("a leader", || {
             let running = self.conductors.iter().filter(|one| one.child.is_some());

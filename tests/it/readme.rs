@@ -1,9 +1,10 @@
-//! What the README tells a new user to type.
+//! Checks the command that the README gives to a new user.
 
 use serde_json::Value;
 use std::process::Command;
 
-/// The workspace has several binaries, and `cargo run` takes the one that exactly one default member names.
+/// The workspace has several binaries, and `cargo run` takes the one that exactly one default
+/// member names.
 #[test]
 fn cargo_run_in_the_root_means_baton() {
     let text = include_str!("../../README.md");

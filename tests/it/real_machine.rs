@@ -1,8 +1,10 @@
-//! The real ironic-python-agent in a virtual machine cleans it, writes an operating system to its disk, and that system answers:
-//! with a BIOS and virtual media, and with UEFI and iPXE, by the dnsmasq configuration in `docs/how-to/deployment.md`. The same system also boots
+//! The real ironic-python-agent cleans a virtual machine and writes an operating system to its
+//! disk, and that system then responds. This runs with a BIOS and virtual media, and with UEFI and
+//! iPXE, using the dnsmasq configuration in `docs/how-to/deployment.md`. The same system also boots
 //! from a volume of a real iSCSI target.
 //!
-//! `tests/machine/build` makes the parts from packages. The virtual machine is the chassis of a simulated Redfish BMC.
+//! `tests/machine/build` makes the parts from packages. The virtual machine is the chassis of a
+//! simulated Redfish BMC.
 
 #![expect(
     clippy::expect_used,
@@ -21,14 +23,15 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Without hardware virtualisation the ramdisk boots in half a minute, on a busy machine in several.
+/// Without hardware virtualisation the ramdisk boots in half a minute, on a busy machine in
+/// several.
 const PATIENCE: Duration = Duration::from_secs(400);
 
 struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // So that the simulator ends its virtual machine.
+        // SIGTERM, so that the simulator can stop its virtual machine.
         drop(Command::new("kill").arg(self.0.id().to_string()).status());
         drop(self.0.wait());
     }
@@ -37,13 +40,13 @@ impl Drop for Running {
 /// How the machine boots.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Boots {
-    /// With a BIOS from virtual media; its network is behind this host.
+    /// With a BIOS from virtual media; the machine's network is NATed by this host.
     Media,
     /// With UEFI over a network with a DHCP server.
     Network,
 }
 
-/// The network of the machine that boots over it, where this host is `.1`.
+/// The tap device and the subnet for a network boot. This host is `.1`.
 const TAP: &str = "batontest";
 const NETWORK: &str = "192.168.77";
 
@@ -72,7 +75,7 @@ impl Lab {
     fn start(boots: Boots) -> Option<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let tools = root.join("target/machine");
-        // Both tests want it.
+        // The tests share this directory, so the build runs under a lock.
         std::fs::create_dir_all(&tools).unwrap();
         let built = Command::new("flock")
             .arg(tools.join("lock"))
@@ -124,7 +127,7 @@ impl Lab {
         };
         let mut running = Vec::new();
         if boots == Boots::Network {
-            // A test that was killed leaves it behind.
+            // A test that was killed leaves the tap device behind.
             assert!(shell(&format!(
                 "ip link delete {TAP} 2>/dev/null; ip tuntap add {TAP} mode tap && ip address add {NETWORK}.1/24 dev {TAP} && ip link set {TAP} up"
             )));
@@ -191,7 +194,7 @@ impl Lab {
         );
     }
 
-    /// Asks for a verb, and waits until the node rests again.
+    /// Requests a provision verb, and waits until the node reaches `state` or fails.
     fn does(&self, body: &Value, state: &str) {
         exchange(
             self.port,
@@ -208,7 +211,7 @@ impl Lab {
         assert_eq!(node["provision_state"], state, "{}", node["last_error"]);
     }
 
-    /// What the instance says on port 80.
+    /// Fetches a page from the instance's port 80.
     fn page(&self, path: &str) -> Option<String> {
         let place = match self.boots {
             Boots::Media => format!("127.0.0.1:{}", self.port + 7),
@@ -225,7 +228,7 @@ impl Lab {
     }
 }
 
-/// The DHCP configuration that operators are told to use.
+/// Returns the DHCP configuration that the manual recommends.
 fn dnsmasq_recipe(root: &Path) -> String {
     let guide = std::fs::read_to_string(root.join("docs/how-to/deployment.md")).unwrap();
     let blocks = guide.split("```text\n").skip(1);
@@ -245,7 +248,7 @@ fn a_real_agent_cleans_and_deploys_a_uefi_machine_over_ipxe() {
     clean_and_deploy(Boots::Network);
 }
 
-/// Makes the node of the machine, up to `manageable`; its UUID.
+/// Enrolls the machine and makes its node `manageable`. Returns the UUID.
 fn enroll(lab: &Lab) -> Value {
     let (interface, firmware) = match lab.boots {
         Boots::Media => ("redfish-virtual-media", "bios"),

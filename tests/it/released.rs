@@ -1,4 +1,5 @@
-//! What released versions have stored opens whole, and shows the same: in a cluster of three, and from a backup.
+//! The data that released versions have stored can be opened completely and gives the same API
+//! responses: in a cluster of three, and from a backup.
 
 use crate::rack::{Conductor, Place};
 use crate::reload::rewrite;
@@ -76,7 +77,7 @@ fn check(version: &Path, conductor: &Conductor) {
 
 #[test]
 fn a_cluster_of_three_opens_what_released_versions_have_stored() {
-    // Members find each other where they were.
+    // The stored membership has these addresses, so the ports are fixed.
     let places = [17_385, 17_395, 17_405].map(|port| Place {
         ip: Ipv4Addr::LOCALHOST.into(),
         port,

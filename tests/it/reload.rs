@@ -1,4 +1,5 @@
-//! SIGHUP: what may change live does, down to the actors and the cluster; one option that may not refuses the whole file.
+//! SIGHUP: changes of live options reach the actors and the cluster. A change of any other option
+//! makes the conductor refuse the whole file.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -45,7 +46,7 @@ fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
         });
     }
 
-    // So are the group, which the cluster hears of, and the level of the log.
+    // The conductor group, which is published to the cluster, and the log level are live too.
     rewrite(
         &file,
         "[conductor]\n",
@@ -65,7 +66,7 @@ fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
         log().contains("DEBUG").then_some(())
     });
 
-    // A port cannot change live, so nothing of that file is taken over.
+    // A port cannot change live, so no change in that file is applied.
     rewrite(&file, "[api]\nport = ", "[api]\nport = 6384 # not ");
     rewrite(
         &file,

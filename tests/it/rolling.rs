@@ -1,5 +1,6 @@
-//! A rolling upgrade, and the way back: every conductor is stopped and started again with another version, one after another, while
-//! clients read and command machines. No request fails, no work fails, and nothing that was acknowledged is lost.
+//! A rolling upgrade and a rollback: every conductor is restarted with another version, one after
+//! another, while clients read and command machines. No request fails, no work fails, and no
+//! acknowledged write is lost.
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -17,11 +18,12 @@ use std::time::Duration;
 /// The version that `scripts/released` builds by default.
 const LAST_RELEASE: &str = "011b929";
 
-/// Clients at work, each with machines of its own.
+/// The number of concurrent clients, each with machines of its own.
 const CLIENTS: usize = 4;
 
-/// One request to whichever conductor takes the connection, as through a load balancer; its status and body. What breaks
-/// off after it was sent is an error.
+/// Sends one request to the first conductor that accepts the connection, like a load balancer.
+/// Returns the status and the response text. The status is 0 if the connection breaks after the
+/// request was sent.
 pub(crate) fn send(
     ports: &[u16],
     first: usize,
@@ -49,7 +51,8 @@ pub(crate) fn send(
         let status = text.get(9..12).and_then(|status| status.parse().ok());
         return match status {
             Some(status) => (status, text),
-            // A connection that stood in the queue of a listener that closed carried nothing anywhere.
+            // The connection was still in the backlog of a listener that closed, so the request
+            // reached nobody.
             None if read.is_err() && answer.is_empty() => continue,
             None => (0, format!("broken off: {read:?} {text}")),
         };
@@ -57,7 +60,8 @@ pub(crate) fn send(
     (0, "no conductor takes connections".to_owned())
 }
 
-/// Commands and reads its machines until it is told to stop; what each was told last.
+/// Commands and reads the given machines until `stop` is set. Returns the last power target of
+/// each.
 fn work(
     ports: &[u16],
     names: &[String],
@@ -102,7 +106,7 @@ fn work(
     told
 }
 
-/// The nodes of a host, as a conductor sees it.
+/// Returns the nodes that `host` owns, according to the conductor `by`.
 fn owned(dev: &Dev, by: u8, host: &str) -> BTreeSet<String> {
     dev.nodes(by)
         .into_iter()
@@ -111,11 +115,11 @@ fn owned(dev: &Dev, by: u8, host: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Goes on with a conductor in another version, once the others have served clients without it.
+/// Stops a conductor, lets the others serve clients without it, and starts it with another version.
 fn replace(dev: &mut Dev, conductor: u8, program: &Path, sent: &AtomicU32) {
     let other = conductor % 3 + 1;
     let host = format!("conductor-{conductor}");
-    // By chance a conductor may own none of twelve nodes; then nothing is to come back to it.
+    // A conductor may happen to own none of the twelve nodes; then none has to come back to it.
     let share = owned(dev, other, &host);
     dev.stop_one(conductor);
     eventually("everything to be owned by the others", || {
@@ -175,7 +179,7 @@ fn upgrade_under_load(version: &str) {
         .collect();
 
     let new = Path::new(BATON);
-    // While one runs the old version, the others can go back.
+    // As long as one conductor runs the old version, the others can be rolled back.
     let steps = [(1, new), (2, new), (2, &*old), (2, new), (3, new)];
     for (conductor, program) in steps {
         replace(&mut dev, conductor, program, &sent);

@@ -1,4 +1,4 @@
-//! Starts `baton dev`, reads what it prints, and speaks to it as users do.
+//! Starts `baton dev`, parses its output, and sends it requests as users do.
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long anything may take before the test gives up; far beyond what it does take.
+/// The timeout of every wait in a test; far longer than any wait normally takes.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
 
 pub(crate) const BATON: &str = env!("CARGO_BIN_EXE_baton");
@@ -33,12 +33,12 @@ impl Dev {
         Self::start_with(nodes, data, &[])
     }
 
-    /// With further arguments.
+    /// Like `start`, with further command-line arguments.
     pub(crate) fn start_with(nodes: u32, data: &Path, arguments: &[&str]) -> Self {
         Self::start_configured(nodes, data, arguments, &[])
     }
 
-    /// With variables that set options of all conductors.
+    /// Like `start_with`, with environment variables that set options of all conductors.
     pub(crate) fn start_configured(
         nodes: u32,
         data: &Path,
@@ -52,7 +52,7 @@ impl Dev {
         };
         let mut child = Command::new(BATON)
             .args(["dev", "--nodes", &nodes.to_string(), "--data-dir"])
-            // As people type it: from the directory above.
+            // Use a relative path, as people usually do.
             .arg(data.file_name().expect("a name"))
             .current_dir(data.parent().expect("a directory above"))
             .args(port)
@@ -165,14 +165,15 @@ impl Dev {
         rest.split(',').next().unwrap().to_owned()
     }
 
-    /// Gives a node to this conductor.
+    /// Pins a node to this conductor.
     pub(crate) fn pin(&self, name: &str, conductor: u8) {
         let path = format!("/admin/v1/nodes/{name}/pin");
         let body = format!(r#"{{"conductor": "conductor-{conductor}"}}"#);
         eventually("the pin", || exchange(self.admin(1), "PUT", &path, &body));
     }
 
-    /// `kill -9`, and waits until `baton dev` has noticed; the command that starts the conductor again.
+    /// Sends SIGKILL and waits until `baton dev` reports the exit. Returns the command that
+    /// restarts the conductor.
     pub(crate) fn kill(&self, conductor: u8) -> String {
         self.end(conductor, "-KILL")
     }
@@ -184,7 +185,7 @@ impl Dev {
         assert!(status.success());
     }
 
-    /// SIGTERM, and waits until it has ended; the command that starts it again.
+    /// Sends SIGTERM and waits for the exit. Returns the command that restarts the conductor.
     pub(crate) fn terminate(&self, conductor: u8) -> String {
         self.end(conductor, "-TERM")
     }
@@ -202,12 +203,12 @@ impl Dev {
             .to_owned()
     }
 
-    /// Starts a conductor with the command that was told.
+    /// Restarts a conductor with the command that `baton dev` has printed.
     pub(crate) fn restart(&mut self, command: &str) {
         self.restart_with(command, &[]);
     }
 
-    /// The same with further variables in its environment.
+    /// Like `restart`, with further environment variables.
     pub(crate) fn restart_with(&mut self, command: &str, variables: &[(&str, &Path)]) {
         let config = PathBuf::from(command.rsplit(' ').next().unwrap());
         let mut words = command.split(' ');
@@ -222,7 +223,7 @@ impl Dev {
         self.extra.push((config, child));
     }
 
-    /// Stops a conductor in order, whoever started it.
+    /// Stops a conductor gracefully, whether `baton dev` or the test has started it.
     pub(crate) fn stop_one(&mut self, conductor: u8) {
         let config = self.config(conductor);
         let again = self.extra.iter_mut().rev();
@@ -237,7 +238,7 @@ impl Dev {
         }
     }
 
-    /// Starts a conductor that was stopped with this program, which may be of another version.
+    /// Starts a stopped conductor with this program, which may be of another version.
     pub(crate) fn start_one(&mut self, conductor: u8, program: &Path) {
         let config = self.config(conductor);
         self.restart(&format!(
@@ -247,8 +248,8 @@ impl Dev {
         ));
     }
 
-    /// Restarts each conductor with the network interface `neutron`, further options in `[DEFAULT]`, and `sections` in place of the
-    /// simulated Nova.
+    /// Restarts each conductor with the network interface `neutron`, further options in
+    /// `[DEFAULT]`, and `sections` in place of the simulated Nova.
     pub(crate) fn join_cloud(&mut self, options: &str, sections: &str) {
         for conductor in self.conductors().collect::<Vec<_>>() {
             let command = self.terminate(conductor);
@@ -273,14 +274,14 @@ impl Dev {
         self.data.join(format!("conductor-{conductor}/baton.toml"))
     }
 
-    /// Signals the conductor that was started again last.
+    /// Signals the conductor that was restarted last.
     pub(crate) fn signal_restarted(&self, signal: &str) {
         let pid = self.extra.last().expect("one was").1.id().to_string();
         let status = Command::new("kill").args([signal, &pid]).status().unwrap();
         assert!(status.success());
     }
 
-    /// What all conductors have logged so far, those that were started again as well.
+    /// Returns the logs of all conductors so far, including the restarted ones.
     pub(crate) fn logs(&self) -> String {
         let mut files: Vec<PathBuf> = (1..=9)
             .map(|number| self.data.join(format!("conductor-{number}/baton.log")))
@@ -291,7 +292,8 @@ impl Dev {
             .collect()
     }
 
-    /// Proves that no machine was told anything that nobody asked for. Then Ctrl-C, and waits until everything has stopped.
+    /// Asserts that no machine got a command that nobody requested. Then sends SIGINT, and waits
+    /// until everything has stopped.
     pub(crate) fn stop(mut self) {
         let unasked = asked_for::unasked(&self);
         assert!(unasked.is_empty(), "nobody asked for this: {unasked:#?}");
@@ -310,7 +312,7 @@ impl Dev {
         self.line("everything has stopped");
     }
 
-    /// Runs the real command-line client against a conductor; its output as JSON.
+    /// Runs the real command-line client against a conductor, and returns its output as JSON.
     pub(crate) fn baremetal(&self, conductor: u8, arguments: &[&str]) -> Value {
         let output = Command::new(client())
             .args(arguments)
@@ -331,7 +333,7 @@ impl Dev {
         serde_json::from_str(&text).unwrap_or(Value::Null)
     }
 
-    /// The same for commands that print no table.
+    /// Like `baremetal`, for commands that print no table.
     pub(crate) fn baremetal_quiet(&self, conductor: u8, arguments: &[&str]) {
         let status = Command::new(client())
             .args(arguments)
@@ -345,7 +347,8 @@ impl Dev {
         assert!(status.success(), "baremetal {arguments:?}");
     }
 
-    /// All nodes as a conductor's API shows them, by name; empty while it does not answer.
+    /// Returns all nodes as a conductor's API shows them, by name; empty while the conductor does
+    /// not respond.
     pub(crate) fn nodes(&self, conductor: u8) -> BTreeMap<String, Value> {
         let Some(list) = get(self.api(conductor), "/v1/nodes/detail") else {
             return BTreeMap::new();
@@ -378,7 +381,7 @@ impl Dev {
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // After a failed test: whoever is killed cannot stop its children.
+        // After a failed test: a killed `baton dev` cannot stop its conductors, so kill them first.
         if matches!(self.child.try_wait(), Ok(None)) {
             for line in self.lines_with(" process ") {
                 let rest = line.split(" process ").nth(1).unwrap_or_default();
@@ -394,7 +397,7 @@ impl Drop for Dev {
     }
 }
 
-/// Another program, which ends with the test.
+/// A child process that is killed when this value is dropped.
 pub(crate) struct Running(pub(crate) Child);
 
 impl Drop for Running {
@@ -404,14 +407,14 @@ impl Drop for Running {
     }
 }
 
-/// The real client in a process that stays, for tests with many commands.
+/// The real client in a long-lived process, for tests with many commands.
 pub(crate) struct Client {
     child: Child,
     answers: BufReader<std::process::ChildStdout>,
 }
 
 impl Client {
-    /// Speaks to this conductor.
+    /// Starts a client that connects to this conductor.
     pub(crate) fn start(dev: &Dev, conductor: u8) -> Self {
         let program = on_path(&client()).expect("the client is missing: run scripts/setup");
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/client.py");
@@ -446,21 +449,21 @@ impl Client {
         assert_eq!(answer["status"], 0, "baremetal {arguments:?}: {answer}");
     }
 
-    /// Runs a command; what it prints.
+    /// Runs a command that must succeed, and returns its output.
     pub(crate) fn prints(&mut self, arguments: &[&str]) -> String {
         let answer = self.ask(arguments);
         assert_eq!(answer["status"], 0, "baremetal {arguments:?}: {answer}");
         answer["out"].as_str().unwrap_or_default().to_owned()
     }
 
-    /// Runs a command that must be refused; what the client says.
+    /// Runs a command that must be refused, and returns its error output.
     pub(crate) fn refused(&mut self, arguments: &[&str]) -> String {
         let answer = self.ask(arguments);
         assert_ne!(answer["status"], 0, "baremetal {arguments:?}: {answer}");
         answer["err"].as_str().unwrap_or_default().to_owned()
     }
 
-    /// Runs a command that prints a table; the table as JSON.
+    /// Runs a command that prints a table, and returns the table as JSON.
     pub(crate) fn table(&mut self, arguments: &[&str]) -> Value {
         let arguments = [arguments, &["-f", "json"]].concat();
         let answer = self.ask(&arguments);
@@ -476,7 +479,7 @@ impl Drop for Client {
     }
 }
 
-/// Where a program is.
+/// Resolves a program name through `PATH`.
 pub(crate) fn on_path(program: &Path) -> Option<PathBuf> {
     if program.components().count() > 1 {
         return Some(program.to_owned());
@@ -487,12 +490,13 @@ pub(crate) fn on_path(program: &Path) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-/// GET; `None` unless it was answered with 200.
+/// Sends a GET request; returns `None` unless it succeeds.
 pub(crate) fn get(port: u16, path: &str) -> Option<Value> {
     exchange(port, "GET", path, "")
 }
 
-/// Sends a request over a connection of its own; the JSON answer of a success.
+/// Sends a request over a new connection. Returns the JSON body of a 2xx response, and otherwise
+/// `None`.
 pub(crate) fn exchange(port: u16, method: &str, path: &str, body: &str) -> Option<Value> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream
@@ -544,7 +548,8 @@ fn client() -> PathBuf {
     }
 }
 
-/// A user without these rights may test the rest. CI has them.
+/// Reports a test as skipped because the user lacks privileges. In CI, which has them, it fails
+/// instead.
 pub(crate) fn without_rights(reason: &str) {
     assert!(
         std::env::vars_os().all(|(name, _)| name != "CI"),

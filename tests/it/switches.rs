@@ -1,4 +1,5 @@
-//! Networks without Neutron: the VLAN of a switch port follows a simulated machine through its life.
+//! Networks without Neutron: the VLAN of a switch port follows the provision state of a simulated
+//! machine.
 
 #[path = "../../deploy/tests/switch/peer.rs"]
 mod peer;

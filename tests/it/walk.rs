@@ -1,13 +1,15 @@
-//! The real client walks machines through every stable state and back, and each transition fails once on the way.
+//! The real client takes machines through every stable state and back, and makes each transition
+//! fail once.
 //!
-//! A machine without a deploy agent goes all the way as `fake-hardware`: with every interface fake, or with a real power
-//! and management interface beside fake ones, as Ironic allows. Under its own driver it goes as far as its interfaces do,
-//! and hears why not further.
+//! A machine without a deploy agent reaches all states as `fake-hardware`: with every interface
+//! fake, or with real power and management interfaces beside fake ones, as Ironic allows. With its
+//! own driver it reaches the states that its interfaces support, and other requests are refused
+//! with a reason.
 
 use crate::support::{Client, Dev, eventually, exchange, get};
 use serde_json::{Value, json};
 
-/// One node on its way.
+/// The node under test, with its cluster and a client.
 struct Walk<'a> {
     dev: &'a Dev,
     client: Client,
@@ -19,7 +21,7 @@ impl Walk<'_> {
         self.client.table(&["node", "show", self.node])
     }
 
-    /// Waits until the node rests in this state.
+    /// Waits until the node is in this state and unlocked.
     fn reaches(&mut self, state: &str) -> Value {
         let what = format!("{} to be {state}", self.node);
         eventually(&what, || {
@@ -29,14 +31,15 @@ impl Walk<'_> {
         })
     }
 
-    /// A verb that succeeds, and where it leads.
+    /// Requests a verb, and waits until the node reaches `state`.
     fn does(&mut self, verb: &[&str], state: &str) -> Value {
         let arguments = [&["node", verb[0], self.node], &verb[1..]].concat();
         self.client.run(&arguments);
         self.reaches(state)
     }
 
-    /// A verb that fails on the way, and where it leaves the node.
+    /// Requests a verb that is accepted and then fails. Expects `state`, and `reason` in
+    /// `last_error`.
     fn fails(&mut self, verb: &[&str], state: &str, why: &str) -> Value {
         let node = self.does(verb, state);
         let error = node["last_error"].as_str().unwrap_or_default();
@@ -44,14 +47,14 @@ impl Walk<'_> {
         node
     }
 
-    /// A verb that is refused at once.
+    /// Asserts that a verb is refused immediately, with this reason.
     fn is_refused(&mut self, verb: &[&str], why: &str) {
         let arguments = [&["node", verb[0], self.node], &verb[1..]].concat();
         let told = self.client.refused(&arguments);
         assert!(told.contains(why), "{verb:?}: {told}");
     }
 
-    /// Tells the fake interfaces what to fail at.
+    /// Configures the fake interfaces to fail at this operation.
     fn break_down(&mut self, what: &str) {
         let info = format!("fake_failures={what}");
         self.client
@@ -63,7 +66,7 @@ impl Walk<'_> {
         self.client.run(&unset);
     }
 
-    /// A verb that fails because a fake interface was told to.
+    /// Requests a verb that fails because of an injected failure of a fake interface.
     fn breaks(&mut self, what: &str, verb: &[&str], state: &str) -> Value {
         self.break_down(what);
         let node = self.fails(verb, state, what);
@@ -93,7 +96,8 @@ impl Walk<'_> {
         assert_eq!(shown["persistent"], keeps);
     }
 
-    /// Inspection over Redfish: properties, ports and an inventory, and a failure that says why.
+    /// Tests inspection over Redfish: properties, ports and an inventory, and a failure with its
+    /// reason.
     fn is_inspected(&mut self) {
         // With a wrong password alone, baton would go on with the previous one.
         let has_user = |walk: &mut Self, user: &str| {
@@ -118,7 +122,7 @@ impl Walk<'_> {
         assert_eq!(inventory["inventory"]["cpu"]["count"], 32);
     }
 
-    /// A clean step that changes BIOS settings, one that changes none, and the way back.
+    /// Tests a clean step that changes BIOS settings, one that changes none, and a factory reset.
     fn changes_its_bios(&mut self) {
         let setting = |walk: &mut Self| {
             let shown = ["node", "bios", "setting", "show", walk.node, "BootRetry"];
@@ -151,7 +155,7 @@ impl Walk<'_> {
         self.does(&["manage"], "manageable");
     }
 
-    /// What only the BMC of this machine can do.
+    /// Tests the Redfish indicators and vendor passthru methods.
     fn has_lights_and_passthru(&mut self) {
         let path = format!("/v1/nodes/{}/management/indicators", self.node);
         let lights = get(self.dev.api(1), &path).expect("lights");
@@ -189,7 +193,7 @@ impl Walk<'_> {
         self.breaks("inspect", &["inspect"], "inspect failed");
         self.does(&["inspect"], "manageable");
 
-        // Manual cleaning: in order, held, let go, aborted, failed.
+        // Manual cleaning: held, resumed, aborted, failed.
         let steps = r#"[{"interface": "raid", "step": "create_configuration"}, {"interface": "power", "step": "power_on"},
             {"interface": "power", "step": "hold"}, {"interface": "power", "step": "power_off"}]"#;
         let held = self.does(&["clean", "--clean-steps", steps], "clean hold");
@@ -212,7 +216,7 @@ impl Walk<'_> {
         self.does(&["manage"], "manageable");
         self.does(&["provide"], "available");
 
-        // Deployment: held, aborted, failed, done, again.
+        // Deployment: held, aborted, failed, completed, rebuilt.
         let hold = r#"[{"interface": "deploy", "step": "hold", "args": {}, "priority": 150}]"#;
         self.does(&["deploy", "--deploy-steps", hold], "deploy hold");
         self.fails(&["abort"], "deploy failed", "deploy operation was aborted");
@@ -229,7 +233,7 @@ impl Walk<'_> {
         self.breaks("unrescue", &["unrescue"], "unrescue failed");
         self.does(&["unrescue"], "active");
 
-        // Service: held, let go, aborted, failed, waiting.
+        // Service: held, resumed, aborted, failed, waiting.
         let steps = r#"[{"interface": "power", "step": "hold"}, {"interface": "raid", "step": "delete_configuration"}]"#;
         let service = ["service", "--service-steps", steps];
         self.does(&service, "service hold");
@@ -246,7 +250,7 @@ impl Walk<'_> {
         self.does(&["service", "--service-steps", waits], "service wait");
         self.does(&["abort"], "active");
 
-        // Undeploy, twice: the instance goes even when its machine does not let go.
+        // Undeploy, twice: the instance is removed even if the tear-down fails.
         let instance = "44444444-2222-4333-8444-555555555555";
         self.client
             .run(&["node", "set", self.node, "--instance-uuid", instance]);
@@ -308,7 +312,7 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
         dev: &dev,
         node: &redfish,
     };
-    // Nothing is taken for deployed or clean that was not.
+    // A deployment without an image is refused, not reported as a success.
     walk.is_refused(&["deploy"], "image_source");
     walk.does(&["manage"], "manageable");
     walk.is_inspected();
@@ -322,7 +326,7 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
     walk.does(&["manage"], "manageable");
     walk.client
         .run(&["node", "unset", &redfish, "--automated-clean"]);
-    // What needs no agent works.
+    // Steps that need no agent work.
     let steps =
         r#"[{"interface": "power", "step": "power_on"}, {"interface": "power", "step": "reboot"}]"#;
     walk.does(&["clean", "--clean-steps", steps], "manageable");
@@ -340,7 +344,8 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
     let steps = r#"[{"interface": "power", "step": "power_on"}]"#;
     walk.does(&["service", "--service-steps", steps], "active");
 
-    // A BMC that is busy does not fail the tear-down, which says what it waits for and then goes on by itself.
+    // A busy BMC does not fail the tear-down, which reports the reason for its wait and then
+    // continues by itself.
     let number = dev.machine(&redfish)["machine"].to_string();
     let faults = format!("/v1/machines/{number}/faults");
     let control = dev.control();
@@ -353,7 +358,8 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
     exchange(control, "DELETE", &faults, "").expect("the fault is cleared");
     walk.reaches("available");
 
-    // The same machine with its own power and management, and fake interfaces for what takes an agent.
+    // The same machine with real power and management interfaces, and fake ones for everything that
+    // needs an agent.
     let info = nodes[&redfish]["driver_info"].clone();
     let text = |key: &str| format!("{key}={}", info[key].as_str().expect("a text"));
     let mut create = vec![
@@ -399,7 +405,7 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
     ]);
     walk.does(&["manage"], "manageable");
 
-    // What it boots from and how, at the BMC.
+    // Boot device, boot mode and secure boot are set at the BMC.
     walk.boots_from("cdrom", true);
     walk.boots_from("pxe", false);
     walk.client
@@ -422,7 +428,7 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
 
     walk.all_states();
 
-    // And IPMI under its own driver, as far as it goes.
+    // Finally IPMI with its own driver, as far as its interfaces allow.
     walk.node = &ipmi;
     walk.boots_from("cdrom", true);
     let raw = [

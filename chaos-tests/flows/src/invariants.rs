@@ -1,6 +1,6 @@
-//! What must be true of a machine and its node, however their work is interrupted.
+//! Invariants that hold for a machine and its node, however their work is interrupted.
 //!
-//! The checks read the machine's own journal and state. They take from the record only what baton
+//! The checks read the machine's own journal and state. They take from the record only baton's
 //! claims, such as that the node is `available`.
 
 use crate::machine::{Connections, ERASE_STEP, Edge, Event, Machine, System};
@@ -13,7 +13,7 @@ use baton_model::node::record::NodeRecord;
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// See the module.
+/// A rule of provisioning that must survive every interruption.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Invariant {
     /// A machine that held an instance becomes `available` only after its disks were erased.
@@ -32,16 +32,16 @@ pub enum Invariant {
     OneNetwork,
     /// No port, attachment, medium or token is left behind.
     NothingLeft,
-    /// Every node comes to rest, in the state that the manual promises.
+    /// Every node reaches the stable state that the manual promises.
     AtRest,
 }
 
 /// An invariant that does not hold.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
-    /// Which one.
+    /// The violated invariant.
     pub invariant: Invariant,
-    /// What was seen.
+    /// A description of the observed violation.
     pub text: String,
 }
 
@@ -55,7 +55,7 @@ impl Invariant {
     /// Checks one condition of this invariant.
     ///
     /// # Errors
-    /// It does not hold.
+    /// Returns a violation with `text` if `holds` is false.
     pub fn ensure(self, holds: bool, text: impl fmt::Display) -> Result<(), Violation> {
         if holds {
             return Ok(());
@@ -65,24 +65,24 @@ impl Invariant {
     }
 }
 
-/// Follows one machine and its node.
+/// Checks the invariants for one machine and its node as both change.
 #[derive(Clone, Debug)]
 pub struct Checker {
     /// `[conductor] automated_clean`
     cleans: bool,
-    /// How much of the journal was checked.
+    /// The number of journal entries that have been checked.
     checked: usize,
     state: State,
     has_tenant_data: bool,
     has_image: bool,
-    /// The jobs of the present flow.
+    /// The jobs that the BMC has accepted during the current flow.
     jobs: BTreeSet<String>,
-    /// The last request when somebody switched the machine off.
+    /// Set if a person has switched the machine off. Holds the node's latest request at that time.
     switched_off: Option<Option<RequestId>>,
     /// Somebody other than baton has changed the power.
     was_switched: bool,
     eject_was_refused: bool,
-    /// A late request has connected the machine wrongly, and the repair has yet to come.
+    /// A delayed request has connected the machine wrongly, and baton has not repaired that yet.
     awaits_repair: bool,
 }
 
@@ -110,8 +110,8 @@ impl Checker {
         self.has_tenant_data
     }
 
-    /// Checks what has happened since the last time. Call it after each call that reaches the machine
-    /// and after each change of the record.
+    /// Checks the events since the previous check. Call this after each call that reaches the
+    /// machine and after each change of the record.
     ///
     /// # Errors
     /// The first invariant that does not hold.
@@ -241,7 +241,7 @@ impl Checker {
         machine.medium().is_some_and(is_medium_url) && !self.eject_was_refused
     }
 
-    /// Checks a node whose work, clean-up and repair have had their time.
+    /// Checks a node after its work, clean-up and repair have had enough time to finish.
     ///
     /// # Errors
     /// The first invariant that does not hold.

@@ -1,4 +1,5 @@
-//! Nodes whose machine is a [`Machine`](crate::machine::Machine), and the options that their flows need.
+//! Nodes whose machine is a [`Machine`](crate::machine::Machine), and the options that their flows
+//! need.
 
 use crate::requests::object;
 use baton_model::hardware::Provided;
@@ -45,7 +46,7 @@ pub fn redfish(id: NodeId, address: &str, state: State) -> NodeRecord {
     node
 }
 
-/// Makes it an IPMI machine that boots from the network.
+/// Changes the node to an IPMI machine that boots from the network.
 pub fn use_ipmi(node: &mut NodeRecord) {
     node.driver = "ipmi".into();
     node.interfaces.power = "ipmitool".into();
@@ -53,13 +54,13 @@ pub fn use_ipmi(node: &mut NodeRecord) {
     node.interfaces.boot = "ipxe".into();
 }
 
-/// Makes it a machine that is on and must stay on.
+/// Changes the node to a machine that is on and must stay on.
 pub const fn disable_power_off(node: &mut NodeRecord) {
     node.disable_power_off = true;
     node.power_state = Some(PowerState::On);
 }
 
-/// What the instance of this node consists of.
+/// Returns an `instance_info` that fits the node's deploy and storage interfaces.
 #[must_use]
 pub fn instance_info(node: &NodeRecord) -> Json {
     object(&match &*node.interfaces.deploy {
@@ -69,7 +70,8 @@ pub fn instance_info(node: &NodeRecord) -> Json {
     })
 }
 
-/// The options of `base`, with all services that flows use. `wait` limits every waiting state.
+/// Returns `base` with all services enabled that flows use. `wait` is the timeout of every waiting
+/// state.
 #[must_use]
 pub fn knobs(base: Knobs, wait: Duration) -> Knobs {
     let wait = Some(wait);

@@ -6,7 +6,7 @@ use baton_model::node::provision::Verb;
 use baton_model::port::node::NodeRequest;
 use serde_json::{Value, json};
 
-/// A JSON object as a record stores it; any other value is empty.
+/// Converts a JSON object to the form that a record stores. Any other value gives an empty object.
 #[must_use]
 pub fn object(value: &Value) -> Json {
     value.as_object().map_or(Json::EMPTY, Json::from_map)

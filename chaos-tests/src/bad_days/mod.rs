@@ -1,6 +1,6 @@
 //! Bad days: scripted events that hit many machines at once, while conductors are killed.
 //!
-//! A script says what happens, what the operator does, and what must be true in between. The
+//! A script defines the events, the operator's actions, and the assertions in between. The
 //! [invariants](crate::invariants) are checked afterwards, as in every run.
 
 mod power;
@@ -16,7 +16,7 @@ use script::Script;
 /// Runs the script of a bad day in a world whose machines are enrolled.
 ///
 /// # Errors
-/// What was not as expected.
+/// A description of the first assertion that failed.
 pub(crate) fn run(world: &mut World, plan: Plan, day: BadDay) -> Result<(), String> {
     let script = &mut Script::new(world, plan);
     match day {

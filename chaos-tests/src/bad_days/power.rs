@@ -67,7 +67,7 @@ pub(super) fn short_outage(script: &mut Script<'_>) -> Result<(), String> {
     resume(script, &running)
 }
 
-/// The power returns when all nodes have a fault, and with it have lost their recorded state.
+/// The power returns after all nodes have got a fault, which clears their recorded power state.
 pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     let running = start_most(script)?;
     let since = script.world.now();
@@ -75,7 +75,7 @@ pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     script.press(&running);
     set_silent(script, true);
     script.pass(SHORT_OUTAGE_MS);
-    // Each takeover begins the count of failed reads anew.
+    // Each takeover resets the count of failed reads.
     script.calm();
     script.until("all nodes have a fault", |script| {
         script.recorded(|node| node.fault.is_none()).is_empty()
@@ -114,8 +114,8 @@ fn set_silent(script: &Script<'_>, silent: bool) {
     }
 }
 
-/// Nobody acts. Each machine that ran must be corrected or await a decision. Returns those that
-/// were corrected; the invariant `braked` limits their number.
+/// Lets time pass without an operator. Each machine in `ran` must be corrected or await a decision.
+/// Returns the corrected nodes; the invariant `braked` limits their number.
 fn unattended(script: &mut Script<'_>, ran: &Nodes, since: u64) -> Result<Nodes, String> {
     let awaiting = |script: &Script<'_>| script.recorded(|node| node.awaiting_decision().is_some());
     script.until("each machine runs or awaits a decision", |script| {

@@ -1,4 +1,4 @@
-//! The cluster is restored from a backup in which machines are free that are in use by now.
+//! The cluster is restored from a backup that lists machines as free although they are now in use.
 
 use super::script::{Nodes, Script, expect};
 use crate::workload::Ask;
@@ -8,7 +8,7 @@ use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 
-/// How often users ask for every machine, half a second apart.
+/// How many times users try to claim every machine, half a second apart.
 const ATTEMPTS: u32 = 20;
 
 pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
@@ -19,7 +19,7 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
     script.ask(&available, |_| Ask::Provide, is_available)?;
     let backup = script.world.backup()?;
 
-    // The same machines, with a cluster that knows nothing of the former one.
+    // The same machines, with a new cluster that has no records of the previous one.
     *script.world = World::new(script.plan);
     let in_use = script.every(3, 0);
     script.press(&(&script.running() ^ &in_use));
@@ -57,7 +57,8 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Users ask for each machine: they allocate it, or make it available, which would erase its disks.
+/// Tries to claim each machine as a user would: allocates it, or makes it available, which would
+/// erase its disks.
 fn claim(script: &mut Script<'_>, nodes: &Nodes) {
     let available = script.recorded(is_available);
     for node in nodes {

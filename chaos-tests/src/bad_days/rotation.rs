@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 
 const NEW_PASSWORD: &str = "rotated";
 
-/// Refused logins of one BMC: the new password and the previous one, or the previous one and a
-/// request's retry; and one that a killed conductor could not record.
+/// The most logins that one BMC may refuse. Two are expected: the new password and the previous
+/// one, or the previous one and a request's retry. The third is a refusal that a killed conductor
+/// could not record.
 const REFUSED_MAX: usize = 3;
 
 /// Two checks of the previous password, and a takeover.

@@ -70,7 +70,8 @@ pub(super) fn broken_route(script: &mut Script<'_>) -> Result<(), String> {
     expect("moved more than once", &flapped, &none)
 }
 
-/// Nobody reaches the BMCs, so nothing moves, and the other conductors add few calls.
+/// No conductor reaches the BMCs, so no node moves, and the conductors that do not own a node add
+/// few calls.
 pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
     let (all, none) = (script.every(1, 0), Nodes::new());
     let set_silent = |script: &Script<'_>, silent| {

@@ -1,5 +1,5 @@
-//! What scripts have in common: time that passes while conductors are killed, and requests that are
-//! retried until they have worked.
+//! Helpers for all scripts: waiting while conductors are killed, and retrying requests until they
+//! take effect.
 
 use crate::plan::Plan;
 use crate::rng::Rng;
@@ -11,24 +11,26 @@ use baton_model::machine::PowerReading;
 use baton_model::node::record::NodeRecord;
 use std::collections::BTreeSet;
 
-/// How long one step of a script may take: forty paced starts, with takeovers among them.
+/// The timeout of one wait in a script: enough for forty paced starts, with takeovers among them.
 const STEP_LIMIT_MS: u64 = 90_000;
 
-/// How long kills go on within one step. At a BMC without sessions, the next conductor waits half a
-/// minute for a command of the former one, and each takeover begins that wait anew.
+/// How long conductors are killed during one wait. At a BMC without sessions, the next conductor
+/// waits half a minute for a command of the previous conductor to expire, and each takeover
+/// restarts that wait.
 const KILLS_MS: u64 = 20_000;
 
-/// How long a killed conductor stays away, and how long all of them run until the next kill.
+/// The ranges for how long a killed conductor stays down, and how long all conductors run until the
+/// next kill.
 const AWAY_MS: (u64, u64) = (500, 2500);
 const TOGETHER_MS: (u64, u64) = (1500, 5000);
 
-/// How often a script looks at the world, and how often it repeats a request.
+/// The intervals at which a script polls the world and retries a request.
 const LOOK_MS: u64 = 100;
 const RETRY_MS: u64 = 2000;
 
 pub(super) type Nodes = BTreeSet<NodeId>;
 
-/// A world, and the conductor that is killed in it.
+/// The state of a running script: the world, and the schedule of conductor kills.
 pub(super) struct Script<'a> {
     pub(super) world: &'a mut World,
     pub(super) plan: Plan,
@@ -118,7 +120,7 @@ impl<'a> Script<'a> {
         Ok(())
     }
 
-    /// Sends a request for each of these nodes, again and again, until its record shows the result.
+    /// Retries a request for each of these nodes until the node's record satisfies `is_done`.
     pub(super) fn ask(
         &mut self,
         nodes: &Nodes,
@@ -140,13 +142,13 @@ impl<'a> Script<'a> {
         Err(format!("{failed:?} has no effect on {open:?}"))
     }
 
-    /// Every `step`-th node, from the one with this number on.
+    /// Returns every `step`-th node, starting at index `first`.
     pub(super) fn every(&self, step: usize, first: usize) -> Nodes {
         let nodes = self.world.workload.nodes().iter();
         nodes.skip(first).step_by(step).map(|(id, _)| *id).collect()
     }
 
-    /// The nodes whose newest record fits.
+    /// Returns the nodes whose newest record satisfies `fits`.
     pub(super) fn recorded(&self, fits: impl Fn(&NodeRecord) -> bool) -> Nodes {
         let fits = |node: &NodeId| {
             self.world
@@ -157,7 +159,7 @@ impl<'a> Script<'a> {
         self.every(1, 0).into_iter().filter(fits).collect()
     }
 
-    /// The nodes of which any record has fitted.
+    /// Returns the nodes whose record has satisfied `fits` at any time.
     pub(super) fn ever(&self, fits: impl Fn(&NodeRecord) -> bool) -> Nodes {
         let versions = self.world.oracle().nodes().into_values().flatten();
         let records = versions.filter_map(|version| version.record);
@@ -180,14 +182,14 @@ impl<'a> Script<'a> {
             .collect()
     }
 
-    /// The addresses of their BMCs.
+    /// Returns the BMC addresses of these nodes.
     pub(super) fn addresses(&self, nodes: &Nodes) -> Vec<Box<str>> {
         let all = self.world.workload.nodes().iter();
         let chosen = all.filter(|(node, _)| nodes.contains(node));
         chosen.map(|(_, address)| address.clone()).collect()
     }
 
-    /// Somebody presses the power button of each of these machines.
+    /// Presses the power button of each of these machines.
     pub(super) fn press(&self, nodes: &Nodes) {
         for address in self.addresses(nodes) {
             self.world.farm().press(&address);

@@ -1,6 +1,7 @@
-//! The programs of a run: `baton` as it is here, a build that stands for the next version, and the library of faults.
+//! Builds the binaries of a run: `baton` from this tree, a build that simulates the next version,
+//! and the fault injection library.
 //!
-//! They are copied beside the reports, so that a later build does not change a run that is under way.
+//! They are copied beside the reports, so that a later build does not affect a run in progress.
 
 use super::{Arguments, Programs};
 use anyhow::{Context as _, bail};
@@ -12,10 +13,10 @@ use std::process::Command;
 const PLANTED: &str = "planted-bugs";
 /// The cargo feature of a build whose power commands can be held back.
 const HOLDABLE: &str = "baton-actors/testkit";
-/// The cargo feature of a build that stands for the next version.
+/// The cargo feature of a build that simulates the next version.
 const NEXT: &str = "next-version";
 
-/// Where this program was built.
+/// Returns the cargo output directory that contains this program.
 pub(super) fn target() -> anyhow::Result<PathBuf> {
     let program = std::env::current_exe().context("could not find this program")?;
     let profile = program
@@ -24,7 +25,7 @@ pub(super) fn target() -> anyhow::Result<PathBuf> {
     Ok(profile.to_owned())
 }
 
-/// The programs that [`programs`] has put there.
+/// Returns the paths of the binaries that [`programs`] has put into `out`.
 pub(super) fn built(out: &Path) -> Programs {
     let next = out.join("bin/baton-next");
     Programs {
@@ -34,7 +35,7 @@ pub(super) fn built(out: &Path) -> Programs {
     }
 }
 
-/// Builds what was not given.
+/// Copies the binaries into `out`, and first builds those that the arguments do not name.
 pub(super) fn programs(arguments: &Arguments, out: &Path) -> anyhow::Result<()> {
     let bin = out.join("bin");
     drop(std::fs::remove_dir_all(&bin));
@@ -52,7 +53,7 @@ pub(super) fn programs(arguments: &Arguments, out: &Path) -> anyhow::Result<()> 
     }
     match &arguments.baton {
         Some(baton) => put(baton, "baton")?,
-        // Last, so that the plain build is the one that stays.
+        // Built last, so that the target directory keeps the plain build.
         None => put(&build(&[planted])?, "baton")?,
     };
     Ok(())
@@ -96,7 +97,7 @@ fn features() -> anyhow::Result<Vec<String>> {
     Ok(features.map_or_else(Vec::new, |all| all.keys().cloned().collect()))
 }
 
-/// The library that makes faults in processes.
+/// Compiles the library that injects faults into processes.
 fn library(bin: &Path) -> anyhow::Result<()> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/blackbox/faults.c");
     let status = Command::new("cc")

@@ -1,4 +1,5 @@
-//! Clients: they write, read, switch machines, break locks, create and delete nodes, through any member.
+//! Clients: they write, read, switch machines, break locks, create and delete nodes, through any
+//! member.
 
 use super::history::{Ask, Call, Field, INITIAL, Told};
 use super::http::{Answer, Lost};
@@ -8,14 +9,14 @@ use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Clients at work. Each waits for its answers, so this bounds the load.
+/// The number of concurrent clients. Each waits for its responses, so this bounds the load.
 pub(super) const CLIENTS: u64 = 6;
-/// What a client waits for an answer. A takeover takes two seconds.
+/// The timeout of a client's request. A takeover takes two seconds.
 const PATIENCE: Duration = Duration::from_secs(8);
-/// Nodes that one client creates in a round and that live at the same time.
+/// The most nodes that one client has created and not yet deleted.
 const OWN_MAX: usize = 3;
 
-/// What all clients share.
+/// State that all clients share.
 #[derive(Default)]
 pub(super) struct Work {
     stop: AtomicBool,
@@ -37,7 +38,7 @@ impl Work {
     }
 }
 
-/// One client until it is told to stop.
+/// Runs one client until `work` is stopped.
 pub(super) async fn run(world: &World, work: &Work, client: u64, mut rng: Rng, shared: &[String]) {
     let mut own: Vec<String> = Vec::new();
     let mut created = 0;
@@ -49,7 +50,8 @@ pub(super) async fn run(world: &World, work: &Work, client: u64, mut rng: Rng, s
         let Some(node) = rng.pick(&of_all).map(|node| (*node).clone()) else {
             return;
         };
-        // The last two machines share a power supply and are left alone for longer, so that power sync looks at them.
+        // The last two machines share a power supply. They get fewer requests, so that power sync
+        // has time to read them.
         let busy = shared.len() - if rng.chance(85) { 2 } else { 0 };
         let machine = rng.pick(&shared[..busy]).cloned().unwrap_or_default();
         match rng.below(100) {
@@ -69,7 +71,7 @@ pub(super) async fn run(world: &World, work: &Work, client: u64, mut rng: Rng, s
                 let name = format!("own-{client}-{created}");
                 let told = perform(world, member, &name, Ask::Create).await;
                 if told == Told::Done {
-                    // The next request comes at once and to any member.
+                    // Read the new node immediately, through a random member.
                     let other = usize::try_from(rng.below(world.members.len() as u64)).unwrap_or(0);
                     drop(perform(world, other + 1, &name, Ask::Read).await);
                     own.push(name);
@@ -85,7 +87,7 @@ pub(super) async fn run(world: &World, work: &Work, client: u64, mut rng: Rng, s
     }
 }
 
-/// Asks, and notes what was asked and told.
+/// Sends a request to a member, and adds the request and its result to the history.
 pub(super) async fn perform(world: &World, member: usize, node: &str, ask: Ask) -> Told {
     let at = world.member(member);
     let path = format!("/v1/nodes/{node}");

@@ -6,14 +6,16 @@ use super::services::COMPUTE_PORT;
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// Seconds between two power syncs of a machine: short, so that power sync works all the while.
+/// Seconds between two power syncs of a machine: short, so that power sync is active throughout a
+/// round.
 pub(super) const SYNC_S: u64 = 5;
 
-/// Seconds that an agent may be silent, half of it for each of two boots. A machine whose conductor
-/// dies while it boots waits for that; a boot takes a second.
+/// The callback timeout in seconds, half of it for each of two boots. A machine whose conductor
+/// dies during a boot waits for this timeout; a boot itself takes a second.
 const CALLBACK_S: u64 = 40;
 
-/// What flows need: options in `[DEFAULT]`, options in `[conductor]`, and further sections.
+/// Returns the configuration for flows: options in `[DEFAULT]`, options in `[conductor]`, and
+/// further sections.
 fn for_flows(number: usize, plan: &Plan) -> [String; 3] {
     if plan.flow_machines == 0 {
         return Default::default();
@@ -55,7 +57,7 @@ fn for_flows(number: usize, plan: &Plan) -> [String; 3] {
     [interfaces.to_owned(), conductor, sections]
 }
 
-/// What member `number` reads.
+/// Returns the configuration file of member `number`.
 pub(super) fn text(number: usize, plan: &Plan, data: &Path, certificates: &Path) -> String {
     let (mut peers, mut join) = (String::new(), String::new());
     for peer in 1..=plan.members {

@@ -1,20 +1,20 @@
-//! Namespaces around a whole run: network, mounts and processes.
+//! Runs the black box in its own network, mount and PID namespaces.
 //!
-//! The run is process 1 of its own process namespace. When it ends, however it ends, the kernel ends every process that it
-//! started and takes back every mount and every interface. Nothing of a run can be left on the machine, and two runs do
-//! not meet.
+//! The harness is process 1 of its PID namespace. However it ends, the kernel kills every process
+//! that it started and removes every mount and interface. So a run leaves nothing on the host, and
+//! two runs cannot interfere.
 
 use anyhow::{Context as _, bail};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
-/// The exit code of a run that cannot take place here, as Automake has it.
+/// The exit code if this host cannot run the black box. Automake uses it for skipped tests.
 pub const SKIPPED: u8 = 77;
 
-/// The argument that says that the namespaces are there.
+/// The argument that marks a process as already running inside the namespaces.
 pub(super) const INSIDE: &str = "--inside";
 
-/// `unshare` with everything that a run needs; without root it becomes root of a user namespace.
+/// Returns the `unshare` command for a run. An unprivileged user becomes root of a user namespace.
 fn unshare() -> anyhow::Result<Command> {
     let user = Command::new("id").arg("-u").output();
     let user = user.context("could not run `id`")?;
@@ -27,7 +27,7 @@ fn unshare() -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// Why there can be no run on this machine.
+/// Returns the reason why this host cannot run the black box, if there is one.
 pub(super) fn obstacle() -> anyhow::Result<Option<String>> {
     let needed = "ip -V && nft --version && nft add table inet try && mount -t tmpfs none /run";
     let tried = unshare()?.args(["sh", "-c", needed]).output();
@@ -38,7 +38,7 @@ pub(super) fn obstacle() -> anyhow::Result<Option<String>> {
     })
 }
 
-/// Becomes the same command inside of new namespaces. Returns only if that fails.
+/// Re-executes this program inside new namespaces. Returns only if that fails.
 pub(super) fn enter() -> anyhow::Result<ExitCode> {
     let program = std::env::current_exe().context("could not find this program")?;
     let error = unshare()?

@@ -1,14 +1,14 @@
-//! What clients asked and were told.
+//! The history of client requests and their results.
 
 use std::fmt;
 
 /// Milliseconds since the round began.
 pub(super) type Ms = u64;
 
-/// The value of a field as a node was created with it.
+/// The value that each field has when a node is created.
 pub(super) const INITIAL: u64 = 0;
 
-/// A place of a node in which clients write numbers, each of them once.
+/// A field of a node into which clients write unique numbers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Field {
     /// `extra/turn`, a number.
@@ -21,7 +21,7 @@ impl Field {
     pub(super) const ALL: [Self; 2] = [Self::Extra, Self::Description];
 }
 
-/// What a client asked.
+/// A client's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Ask {
     Create,
@@ -45,26 +45,26 @@ impl fmt::Display for Ask {
     }
 }
 
-/// What it was told.
+/// The result of a request, as the client sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Told {
-    /// It is done, or accepted for good.
+    /// The request was executed, or durably accepted.
     Done,
-    /// The node, as it was read: the values of [`Field::ALL`].
+    /// A successful read, with the values of [`Field::ALL`].
     Saw([u64; 2]),
     /// There is no such node.
     Absent,
-    /// It was refused, and so has no effect.
+    /// The request was refused, and so has no effect.
     Refused(u16, String),
-    /// Nobody knows whether it was done.
+    /// The request may or may not have been executed.
     Unknown(String),
 }
 
-/// One request and its answer.
+/// One request and its result.
 #[derive(Clone, Debug)]
 pub(super) struct Call {
     pub(super) node: String,
-    /// The member that was asked.
+    /// The member that received the request.
     pub(super) member: usize,
     pub(super) start: Ms,
     pub(super) end: Ms,
@@ -73,7 +73,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// The last moment at which it can have taken effect.
+    /// Returns the latest time at which the request can have taken effect.
     pub(super) const fn latest(&self) -> Ms {
         match self.told {
             Told::Unknown(_) => Ms::MAX,
@@ -98,7 +98,7 @@ impl fmt::Display for Call {
     }
 }
 
-/// A moment as reports show it.
+/// Formats milliseconds as seconds, for reports.
 pub(super) struct Seconds(pub(super) Ms);
 
 impl fmt::Display for Seconds {

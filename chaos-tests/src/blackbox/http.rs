@@ -1,4 +1,5 @@
-//! One request on a connection of its own, and how much is known when no answer came.
+//! A minimal HTTP client with one connection per request. It distinguishes requests that were never
+//! sent from those with an unknown outcome.
 
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -7,22 +8,22 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// What every caller of an admin endpoint shows.
+/// The bearer token for the admin API.
 pub(super) const TOKEN: &str = "open-sesame";
 
-/// Why there is no answer.
+/// The reason why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Lost {
-    /// Nobody took the connection: nothing was asked.
+    /// The connection failed, so the request was not sent.
     NotSent,
-    /// The request left; whether it was obeyed is unknown.
+    /// The request was sent, and may or may not have been executed.
     Unknown(String),
 }
 
-/// An answer: its status and its body, null if that is no JSON.
+/// The status and body of a response. A body that is not JSON becomes null.
 pub(super) type Answer = Result<(u16, Value), Lost>;
 
-/// Asks, and waits for so long at most.
+/// Sends a request. `limit` is the timeout for connecting, and again for the response.
 pub(super) async fn ask(
     at: SocketAddr,
     method: &str,
@@ -53,7 +54,7 @@ async fn exchange(
     } else {
         body.to_string()
     };
-    // HTTP/1.0 has neither chunks nor connections that stay.
+    // HTTP/1.0 has neither chunked encoding nor keep-alive.
     let request = format!(
         "{method} {path} HTTP/1.0\r\nhost: 127.0.0.1:{port}\r\nauthorization: Bearer {TOKEN}\r\n\
          content-type: application/json\r\nx-openstack-ironic-api-version: 1.95\r\ncontent-length: {}\r\n\r\n{body}",

@@ -1,4 +1,5 @@
-//! One conductor: its files, its process, and a service manager that starts it again when it ends by itself.
+//! One conductor: its files, its process, and a simulated service manager that restarts the process
+//! when it exits.
 
 use super::history::Ms;
 use super::http::{self, Answer};
@@ -13,21 +14,23 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
-/// How long a service manager waits before it starts a process again; systemd's units have 100 ms, operators rather a second.
+/// The restart delay of the service manager. systemd's default is 100 ms, but operators tend to
+/// configure a second.
 const START_AGAIN_MS: Ms = 1000;
-/// The fault by which power commands wait right before they leave.
+/// The name of the fault that blocks power commands right before they are sent.
 pub(super) const HOLD: &str = "hold";
-/// The exit code after which the unit of the runbook starts nothing again.
+/// The exit code after which the runbook's systemd unit does not restart the process.
 pub(super) const NEEDS_OPERATOR: i32 = 78;
 /// The size of a member's disk: room for a store after hundreds of writes, and quickly filled.
 const DISK: &str = "96m";
-/// Time for one question of the harness itself.
+/// The timeout of the harness's own requests.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// What is different about one start.
+/// Faults to inject into one start of the process.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Handicap {
-    /// The file call that fails, counted from the start of the process, and how: `eio`, `enospc` or `kill`.
+    /// The number of the file system call that fails, counted from the start of the process, and
+    /// the failure: `eio`, `enospc` or `kill`.
     pub(super) call: Option<(u64, &'static str)>,
     /// The most file descriptors that it may have.
     pub(super) files_max: Option<u64>,
@@ -38,27 +41,27 @@ pub(super) struct Member {
     pub(super) number: usize,
     pub(super) host: String,
     dir: PathBuf,
-    /// The library that makes faults in the process.
+    /// The fault injection library.
     faults: PathBuf,
-    /// A bug that is planted in it.
+    /// The name of the bug that is planted in the process.
     plant: Option<String>,
     process: Mutex<Process>,
 }
 
 struct Process {
     child: Option<Child>,
-    /// Whether the service manager starts it.
+    /// Whether the service manager keeps the process running.
     wanted: bool,
-    /// Whether its data may be of no use: the harness did something to it that no software can repair alone.
+    /// Whether the harness has damaged the data in a way that only an operator can repair.
     is_spoiled: bool,
     program: PathBuf,
     again_at: Ms,
 }
 
-/// An end that nobody ordered.
+/// An exit of the process that the harness did not cause.
 pub(super) struct Ended {
     pub(super) status: ExitStatus,
-    /// What it said last.
+    /// The last line of its log.
     pub(super) said: String,
 }
 
@@ -105,7 +108,7 @@ impl Member {
         self.dir.join("data")
     }
 
-    /// A place beside the disk.
+    /// Returns a path in the member's directory, outside its data disk.
     pub(super) fn beside(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
@@ -120,7 +123,8 @@ impl Member {
         String::from_utf8_lossy(&log).into_owned()
     }
 
-    // --- Its process --------------------------------------------------------------------------------
+    // --- Its
+    // process --------------------------------------------------------------------------------
 
     /// A command in the member's network.
     pub(super) fn command(&self, program: &Path) -> Command {
@@ -130,7 +134,7 @@ impl Member {
         command
     }
 
-    /// Starts it, and again whenever it ends by itself.
+    /// Starts the process, and has the service manager restart it whenever it exits.
     pub(super) fn start(&self, handicap: &Handicap) -> anyhow::Result<()> {
         let mut process = self.process();
         process.wanted = true;
@@ -154,7 +158,7 @@ impl Member {
             None => self.command(&process.program),
         };
         command.args(["run", "--config"]).arg(self.config());
-        // `ip` and `prlimit` have it as well, and touch nothing below the data directory.
+        // `ip` and `prlimit` preload the library too, but access nothing below the data directory.
         command
             .env("LD_PRELOAD", &self.faults)
             .env("BATON_HOLD_WRITES", self.fault(HOLD))
@@ -177,7 +181,8 @@ impl Member {
         Ok(())
     }
 
-    /// The service manager's look at it.
+    /// Acts as the service manager: returns an exit of the process, or restarts the process when
+    /// that is due.
     pub(super) fn tend(&self, now: Ms) -> anyhow::Result<Option<Ended>> {
         let mut process = self.process();
         let ended = match &mut process.child {
@@ -204,13 +209,13 @@ impl Member {
         self.process().child.is_some()
     }
 
-    /// Its data is old, damaged or given up from now on.
+    /// Marks the member's data as outdated, damaged or abandoned.
     pub(super) fn spoil(&self) {
         self.process().is_spoiled = true;
     }
 
-    /// What an operator does when the service manager has given up: start it once more, or, where the runbooks say so, with an
-    /// empty disk. What was done.
+    /// Acts as an operator after the service manager has given up: restarts the process, with an
+    /// empty disk where the runbooks require that. Returns a description of the action.
     pub(super) fn rescue(&self) -> anyhow::Result<Option<&'static str>> {
         let mut process = self.process();
         if process.wanted || process.child.is_some() {
@@ -225,7 +230,7 @@ impl Member {
         Ok(Some("was given an empty disk by an operator"))
     }
 
-    /// The program for the next start.
+    /// Sets the binary for the next start.
     pub(super) fn install(&self, program: PathBuf) {
         self.process().program = program;
     }
@@ -234,7 +239,7 @@ impl Member {
         self.process().program == program
     }
 
-    /// The service manager leaves it alone from now on; the process, if there is one.
+    /// Disables restarts and returns the process, if there is one.
     fn take(&self) -> Option<Child> {
         let mut process = self.process();
         process.wanted = false;
@@ -249,7 +254,8 @@ impl Member {
         Ok(())
     }
 
-    /// Stops it in order; kills it if it does not within a limit far beyond what it may take.
+    /// Stops the process with SIGTERM. Kills it and fails if it has not exited after a generous
+    /// timeout.
     pub(super) async fn stop(&self) -> anyhow::Result<()> {
         let Some(mut child) = self.take() else {
             return Ok(());
@@ -265,7 +271,7 @@ impl Member {
         Ok(())
     }
 
-    /// Signals it; an error if it does not run.
+    /// Sends a signal to the process; fails if it does not run.
     pub(super) async fn signal(&self, signal: &str) -> anyhow::Result<()> {
         let id = self.id()?;
         shell::run(&format!("kill -{signal} {id}")).await?;
@@ -279,7 +285,8 @@ impl Member {
         id.with_context(|| format!("{} does not run", self.host))
     }
 
-    // --- What it says -------------------------------------------------------------------------------
+    // --- What it
+    // says -------------------------------------------------------------------------------
 
     fn at(&self, offset: u16) -> SocketAddr {
         SocketAddr::new(network::address(self.number), network::API_PORT + offset)
@@ -304,7 +311,7 @@ impl Member {
             .map(|it| it.1)
     }
 
-    /// Sends a heartbeat where agents send theirs.
+    /// Sends a heartbeat to the endpoint for deploy agents.
     pub(super) async fn heartbeat(&self, node: &str, body: &Value) -> Answer {
         let at = SocketAddr::new(network::address(self.number), network::FILES_PORT);
         http::ask(at, "POST", &format!("/v1/heartbeat/{node}"), body, PATIENCE).await
@@ -319,7 +326,7 @@ impl Member {
             .map(|it| it.1)
     }
 
-    /// Orders something at the admin endpoint.
+    /// Sends a POST request to the admin endpoint.
     pub(super) async fn operate(&self, path: &str, body: &Value) -> Answer {
         http::ask(self.at(1), "POST", path, body, Duration::from_secs(15)).await
     }

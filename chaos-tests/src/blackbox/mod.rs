@@ -1,8 +1,9 @@
-//! The black box: real `baton` processes on real disks and sockets, each member in a network namespace of its own.
+//! The black box: real `baton` processes on real disks and sockets, each member in a network
+//! namespace of its own.
 //!
-//! A run is a row of rounds. Each has a seed, which decides how many members there are, what the clients do and what goes
-//! wrong; the operating system decides the rest, so a seed repeats the trouble and not the exact run. `docs/develop/chaos.md`
-//! tells how to use it.
+//! A run is a series of rounds. Each round has a seed, which decides the number of members, the
+//! clients' requests and the faults. The operating system decides the rest, so a seed repeats the
+//! faults but not the exact run. `docs/develop/chaos.md` explains the usage.
 
 mod build;
 mod checks;
@@ -38,7 +39,7 @@ use tokio::time::Instant;
 /// Members of the largest cluster.
 const MEMBERS_MAX: usize = 5;
 
-/// What a round is made of.
+/// The parameters of a round.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
     pub(super) seed: u64,
@@ -64,40 +65,41 @@ impl Plan {
 #[derive(Clone, Debug)]
 pub(super) struct Programs {
     pub(super) baton: PathBuf,
-    /// A build that stands for the next version.
+    /// A build that simulates the next version.
     pub(super) next: Option<PathBuf>,
-    /// The library that makes faults in processes.
+    /// The fault injection library.
     pub(super) faults: PathBuf,
 }
 
-/// What a run takes.
+/// The command-line options of a black box run.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Arguments {
-    /// Begin new rounds for so many minutes; 0 is one round.
+    /// Start new rounds for this many minutes; 0 runs one round.
     #[arg(long, default_value_t = 5)]
     minutes: u64,
     /// The seed of the first round; the next ones count up.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Seconds of trouble in a round.
+    /// Seconds of fault injection in a round.
     #[arg(long, default_value_t = 90)]
     trouble_s: u64,
-    /// Members; by default three or five, as the seed says.
+    /// The number of members; by default three or five, chosen by the seed.
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=5))]
     members: Option<u8>,
-    /// Only these faults; several with commas.
+    /// Inject only these faults, separated by commas.
     #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(nemesis::names()))]
     only: Vec<String>,
     /// Machines that run provisioning flows, beside the six that are only switched; 0 for none.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(0..=40))]
     flow_machines: u8,
-    /// The option `fast_track` of the conductors; by default as the seed says.
+    /// The option `fast_track` of the conductors; by default chosen by the seed.
     #[arg(long, value_name = "BOOL")]
     fast_track: Option<bool>,
-    /// The `baton` to try; by default it is built.
+    /// The `baton` binary to test; by default it is built.
     #[arg(long, value_name = "FILE")]
     baton: Option<PathBuf>,
-    /// A build that stands for the next version; by default it is built if there is a feature for it.
+    /// A binary that simulates the next version; by default it is built if there is a feature for
+    /// it.
     #[arg(long, value_name = "FILE")]
     next: Option<PathBuf>,
     /// A bug to plant, as `planted("…")` in the sources names it.
@@ -106,15 +108,15 @@ pub struct Arguments {
     /// Where logs and reports go; by default `blackbox` beside the build.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Go on after a round that broke something.
+    /// Continue after a round with violations.
     #[arg(long)]
     keep_going: bool,
-    /// The namespaces are there already.
+    /// The process already runs inside the namespaces.
     #[arg(long, hide = true)]
     inside: bool,
 }
 
-/// Runs rounds; fails if something broke.
+/// Runs rounds; the exit code is a failure if a check found a violation.
 ///
 /// # Errors
 /// The harness itself failed.

@@ -1,22 +1,23 @@
-//! One network namespace for each member, all on one bridge. The harness and the simulators stand on the bridge as well
-//! and are never cut off.
+//! One network namespace for each member, all on one bridge. The harness and the simulators are on
+//! the bridge as well and are never cut off.
 //!
-//! API, admin endpoint and simulated BMCs listen on loopback addresses, as they do without further configuration. Address
-//! translation makes them reachable over the bridge; the sender's address stays, so a BMC's journal tells who commanded it.
+//! The API, the admin endpoint and the simulated BMCs listen on loopback addresses, which is their
+//! default. DNAT makes them reachable over the bridge. The source address is preserved, so a BMC's
+//! journal shows which member sent a command.
 
 use super::shell::{run, run_with};
 use std::net::{IpAddr, Ipv4Addr};
 
-/// The harness, the BMCs and the compute service.
+/// The address of the harness, the BMCs and the compute service.
 pub(super) const HUB: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 213, 0, 254));
-/// The first port of a conductor; the API. The admin endpoint and the peers' listener have the two behind it.
+/// The API port of a conductor. The admin endpoint and the peer listener use the next two ports.
 pub(super) const API_PORT: u16 = 6385;
 /// Where a conductor serves boot files and takes the calls of agents.
 pub(super) const FILES_PORT: u16 = API_PORT + 3;
-/// Ports of the BMCs: a hundred for IPMI from here on, and a hundred for Redfish behind them.
+/// The first BMC port: a hundred ports for IPMI, followed by a hundred for Redfish.
 pub(super) const BMC_PORT: u16 = 7000;
 
-/// The address of a member, by its number from 1 on.
+/// Returns the address of a member. Members are numbered from 1.
 pub(super) fn address(member: usize) -> IpAddr {
     // There are five members.
     let last = u8::try_from(member).unwrap_or(0);
@@ -33,7 +34,7 @@ pub(super) fn space(member: usize) -> String {
     format!("c{member}")
 }
 
-/// Makes the network. It goes with the run's own namespaces.
+/// Creates the network. It disappears with the run's namespaces.
 pub(super) async fn make(members: usize) -> anyhow::Result<()> {
     run("mount -t tmpfs none /run").await?;
     run("ip link set lo up").await?;
@@ -72,7 +73,7 @@ pub(super) async fn make(members: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Nothing from `from` reaches `to` any more.
+/// Drops all packets from `from` to `to`.
 pub(super) async fn cut(from: usize, to: usize) -> anyhow::Result<()> {
     let (space, from) = (space(to), address(from));
     let rule = format!("nft add rule inet cut arriving ip saddr {from} drop");
@@ -80,7 +81,7 @@ pub(super) async fn cut(from: usize, to: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Nothing is cut any more.
+/// Removes all partitions.
 pub(super) async fn heal(members: usize) -> anyhow::Result<()> {
     for member in 1..=members {
         let space = space(member);

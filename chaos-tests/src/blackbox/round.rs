@@ -1,4 +1,5 @@
-//! One round: a new cluster, work, trouble, peace, judgement.
+//! One round: start a new cluster, run clients while faults are injected, let the cluster heal, and
+//! run the checks.
 
 use super::checks::{self, Violation};
 use super::clients::{self, CLIENTS, Work};
@@ -18,13 +19,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// How long a new cluster may take to work.
+/// How long a new cluster may take to become ready.
 const START_LIMIT_MS: Ms = 60_000;
-/// How long everything may take to be well once the trouble is over: a member that lost its disk is rebuilt in some 10 s,
-/// and a BMC whose session cannot be ended is waited for 35 s.
+/// How long the cluster may take to heal after the last fault: a member that lost its disk is
+/// rebuilt in about 10 s, and baton waits 35 s for a BMC whose session cannot be ended.
 const HEAL_LIMIT_MS: Ms = 60_000;
 
-/// What a round showed.
+/// The results of a round.
 pub(super) struct Round {
     pub(super) plan: Plan,
     pub(super) records: Records,
@@ -74,7 +75,8 @@ pub(super) async fn play(plan: Plan) -> anyhow::Result<Round> {
     })
 }
 
-/// Lets clients work while things go wrong, and then waits until all is well; when the last fault ended, and how it went.
+/// Runs clients while faults are injected, and then waits until the cluster has healed. Returns
+/// when the last fault ended, and the result of the healing.
 async fn trouble(
     world: &Arc<World>,
     plan: &Plan,
@@ -107,7 +109,7 @@ async fn trouble(
     nemesis::run(world, plan, rng.child("nemesis")).await;
     let peace_ms = world.now();
     nemesis::end(world).await?;
-    // The clients work a little in peace as well.
+    // The clients also run briefly without faults.
     pause(2000).await;
     work.stop();
     while clients.join_next().await.is_some() {}
@@ -149,7 +151,8 @@ async fn found(plan: &Plan) -> anyhow::Result<World> {
     Ok(World::new(members, services, fleet))
 }
 
-/// Makes every machine a node; the names of those that are only switched, which are available.
+/// Enrolls all machines. Returns the names of the nodes that are only switched, which are then
+/// `available`.
 async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
     while !world.all_up().await {
         if world.now() > START_LIMIT_MS {
@@ -223,7 +226,7 @@ async fn enroll_one(world: &World, machine: &Machine) -> anyhow::Result<String> 
     bail!("{name} did not become available")
 }
 
-/// Gives a node another attribute.
+/// Sets an attribute of a node.
 async fn set(member: &Member, path: &str, attribute: &str, value: &str) -> anyhow::Result<()> {
     let patch = json!([{"op": "add", "path": format!("/{attribute}"), "value": value}]);
     match member
@@ -235,9 +238,11 @@ async fn set(member: &Member, path: &str, attribute: &str, value: &str) -> anyho
     }
 }
 
-// --- Peace ------------------------------------------------------------------------------------------
+// ---
+// Peace ------------------------------------------------------------------------------------------
 
-/// Waits until everything is well, or the time is over. No client has asked for anything since `quiet_ms`.
+/// Waits until the cluster has healed, or the timeout has passed. No client has sent a request
+/// since `quiet_ms`.
 async fn heal(world: &World, peace_ms: Ms, quiet_ms: Ms) -> Final {
     loop {
         for member in &world.members {
@@ -260,7 +265,7 @@ async fn heal(world: &World, peace_ms: Ms, quiet_ms: Ms) -> Final {
     }
 }
 
-/// What is not well now.
+/// Describes each problem that has not healed yet.
 async fn ailments(world: &World, quiet_ms: Ms) -> Vec<String> {
     let mut ailing = Vec::new();
     for member in &world.members {
@@ -298,7 +303,7 @@ async fn ailments(world: &World, quiet_ms: Ms) -> Vec<String> {
     ailing
 }
 
-/// Power events that the compute service has not taken.
+/// Reports power events that the compute service has not accepted.
 async fn untold(world: &World) -> Option<String> {
     let report = world.members.first()?.admin("/admin/v1/compute").await;
     let Some(report) = report else {
@@ -309,8 +314,8 @@ async fn untold(world: &World) -> Option<String> {
     (!is_told).then(|| format!("{waiting} compute events wait, {dead} were given up"))
 }
 
-/// Whether power sync has read every machine since the clients went. Those for flows may still be
-/// locked, and are not read then.
+/// Reports a machine that power sync has not read since the clients stopped. Machines for flows are
+/// exempt, because power sync does not read them while they are locked.
 async fn stale(world: &World, quiet_ms: Ms) -> Option<String> {
     let member = world.members.first()?;
     let path = format!("/admin/v1/staleness?worst={}", world.fleet.nodes.len() + 1);
@@ -365,7 +370,7 @@ async fn read_all(world: &World) -> BTreeMap<usize, BTreeMap<String, Value>> {
     all
 }
 
-/// Copies what the members have on their disks beside their logs, for whoever looks into it.
+/// Kills the members and copies their disks beside their logs, for debugging.
 async fn keep_data(world: &World) {
     for member in &world.members {
         drop(member.kill().await);
@@ -375,7 +380,7 @@ async fn keep_data(world: &World) {
     }
 }
 
-/// Ends all members and gives their disks back.
+/// Kills all members and unmounts their disks.
 async fn end(world: &World) -> anyhow::Result<()> {
     for member in &world.members {
         member.kill().await?;

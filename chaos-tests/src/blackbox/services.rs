@@ -1,4 +1,4 @@
-//! What the conductors work with: simulated BMCs and a compute service, each a process of `baton`'s.
+//! The simulated BMCs and the simulated compute service, each a `baton` process.
 
 use super::history::Ms;
 use super::http;
@@ -13,9 +13,10 @@ use tokio::process::{Child, Command};
 
 /// Simulated machines.
 const MACHINES: usize = 6;
-/// A machine that gives another one its power.
+/// The machine that supplies power to `CARD`.
 pub(super) const CHASSIS: usize = MACHINES - 2;
-/// The machine that has its power from [`CHASSIS`], with a BMC that answers all the while.
+/// The machine that gets its power from [`CHASSIS`]. Its BMC responds even while the chassis is
+/// off.
 pub(super) const CARD: usize = MACHINES - 1;
 pub(super) const COMPUTE_PORT: u16 = 8774;
 const CONTROL_PORT: u16 = 6390;
@@ -23,18 +24,20 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// How long a machine takes to change its power: long enough for a conductor to die meanwhile.
 const POWER_MS: u64 = 300;
 
-/// The power supply of a machine, by the lowest number on it. The last two machines share one: a chassis and its card.
+/// Identifies a machine's power supply by the lowest number of a machine that uses it. The last two
+/// machines share a supply: a chassis and its card.
 pub(super) const fn family(machine: usize) -> usize {
     if machine == CARD { CHASSIS } else { machine }
 }
 
-/// The instance on a machine: every second one has one, and compute hears of its power.
+/// Returns the UUID of the instance on a machine. Every second machine has one, and so produces
+/// power events.
 pub(super) fn instance(machine: usize) -> Option<String> {
     let has_one = machine.is_multiple_of(2);
     has_one.then(|| format!("00000000-0000-4000-8000-{machine:012}"))
 }
 
-/// Both services; they end with this value.
+/// Both simulators. Dropping this value kills them.
 pub(super) struct Services {
     _bmcs: Child,
     _compute: Child,
@@ -50,7 +53,8 @@ pub(super) struct Machine {
     pub(super) driver_info: Value,
 }
 
-/// Starts a simulator with this command line, and waits until `ask` gets a response; that too.
+/// Starts a simulator with this command line, and waits until `probe` gets a response. Returns the
+/// process and that response.
 async fn spawn<F: Future<Output = anyhow::Result<Value>>>(
     baton: &Path,
     log: &Path,
@@ -75,7 +79,8 @@ async fn spawn<F: Future<Output = anyhow::Result<Value>>>(
     bail!("a simulator did not start: see {}", log.display());
 }
 
-/// Starts a simulator of BMCs with its control endpoint on `port`; it and its machines.
+/// Starts a BMC simulator with its control endpoint on `port`. Returns the process and its
+/// machines.
 pub(super) async fn start_bmcs(
     baton: &Path,
     log: &Path,
@@ -149,12 +154,12 @@ async fn must(port: SocketAddr, method: &str, path: &str, body: &Value) -> anyho
     }
 }
 
-/// Asks the simulator of the machines that are only switched.
+/// Sends a control request to the simulator of the machines that are only switched.
 pub(super) async fn control(method: &str, path: &str, body: &Value) -> anyhow::Result<Value> {
     control_at(CONTROL_PORT, method, path, body).await
 }
 
-/// Asks the simulator of BMCs that has its control endpoint on `port`.
+/// Sends a control request to the BMC simulator that has its control endpoint on `port`.
 pub(super) async fn control_at(
     port: u16,
     method: &str,
@@ -169,7 +174,7 @@ pub(super) async fn compute_control(path: &str) -> anyhow::Result<Value> {
     change_compute("GET", path, &Value::Null).await
 }
 
-/// Sends any request there.
+/// Sends a request to the simulator of Nova and Neutron, below `/control`.
 pub(super) async fn change_compute(
     method: &str,
     path: &str,
@@ -183,25 +188,25 @@ pub(super) async fn change_compute(
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) machine: usize,
-    /// Its place in the journal.
+    /// The sequence number in the journal.
     pub(super) number: u64,
-    /// When the harness counts that it happened; exact to a few milliseconds.
+    /// The time on the harness's clock; exact to a few milliseconds.
     pub(super) at: Ms,
-    /// The member that commanded; none for what the harness did.
+    /// The member that sent the command; `None` for actions of the harness.
     pub(super) by: Option<usize>,
     pub(super) what: What,
 }
 
-/// What happened.
+/// The content of a journal entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum What {
     /// The machine changed: `on`, `off`, `reset`.
     Edge(String),
-    /// It was told something, with the outcome.
+    /// The BMC received a command; holds the command and its outcome.
     Command(String, String),
 }
 
-/// A line of a journal, which happened at `at`.
+/// Parses a journal line whose time on the harness's clock is `at`.
 pub(super) fn entry(machine: usize, number: u64, at: Ms, shown: &Value) -> Entry {
     let text = |name: &str| shown[name].as_str().map(str::to_owned);
     let plain = |value: &Value| {

@@ -1,4 +1,4 @@
-//! Programs that are run to their end.
+//! Helpers that run external programs to completion.
 
 use anyhow::{Context as _, bail};
 use std::path::Path;
@@ -10,12 +10,13 @@ use tokio::process::Command;
 /// Nothing that is run here takes longer than a second or two, also on a loaded machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Runs a command line without quoting; what it printed, which must be a success.
+/// Runs a command line, which is split at whitespace without quoting. Returns its standard output,
+/// or an error if the command fails.
 pub(super) async fn run(line: &str) -> anyhow::Result<String> {
     run_with(line, "").await
 }
 
-/// The same, with something on its standard input.
+/// Like `run`, with `input` on standard input.
 pub(super) async fn run_with(line: &str, input: &str) -> anyhow::Result<String> {
     let mut words = line.split_whitespace();
     let program = words.next().context("an empty command line")?;
@@ -35,7 +36,7 @@ pub(super) async fn finish(mut command: Command, input: &str) -> anyhow::Result<
         .spawn()
         .with_context(|| format!("could not start {named}"))?;
     if let Some(mut stdin) = child.stdin.take() {
-        // A program that does not read its input has its reasons; its exit status tells.
+        // A program may exit without reading its input; its exit status shows whether it failed.
         drop(stdin.write_all(input.as_bytes()).await);
     }
     let output = tokio::time::timeout(LIMIT, child.wait_with_output())

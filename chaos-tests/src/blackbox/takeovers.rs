@@ -1,4 +1,5 @@
-//! How long the nodes of a member that was away had no living owner, in the eyes of the others.
+//! Measures how long the nodes of an unavailable member had no live owner, as the other members
+//! report it.
 
 use super::history::Ms;
 use super::world::{Injection, Records, Sample};
@@ -7,11 +8,12 @@ use super::world::{Injection, Records, Sample};
 pub(super) struct Away<'a> {
     pub(super) injection: &'a Injection,
     pub(super) member: usize,
-    /// When the others owned everything; none if they never did while it was away.
+    /// The time until the other members owned all nodes; `None` if that did not happen during the
+    /// fault.
     pub(super) taken_after: Option<Ms>,
 }
 
-/// Everybody who was away, the earliest first.
+/// Returns all absences of members, the earliest first.
 pub(super) fn of(records: &Records) -> impl Iterator<Item = Away<'_>> {
     let injections = records.injections.iter();
     let away = injections.filter(|one| ["kill", "pause", "isolate"].contains(&one.name));

@@ -1,25 +1,26 @@
-//! What members showed of the simulated machines' nodes, many times a second. A read through the API is as new as the last
-//! acknowledged write, so two of them say what was true at the moments between.
+//! Snapshots of the simulated machines' nodes, read from the members many times a second. A read
+//! through the API includes the last acknowledged write, so two reads bound the state at the times
+//! between them.
 
 use super::history::Ms;
 use serde_json::Value;
 
-/// The list of all nodes.
+/// The path that lists all nodes in detail.
 pub(super) const ALL: &str = "/v1/nodes/detail?limit=1000&include_children=true";
 
-/// The same with what a [`View`] holds.
+/// The path that lists all nodes with only the fields of a [`View`].
 pub(super) const WATCHED: &str = "/v1/nodes?limit=1000&include_children=true\
     &fields=name,conductor,reservation,power_state,target_power_state,last_error";
 
-/// One machine's node in one answer.
+/// One machine's node in one response.
 #[derive(Clone, Debug)]
 pub(super) struct View {
     pub(super) machine: usize,
-    /// When it was asked for, and when it was answered.
+    /// When the request was sent, and when the response arrived.
     pub(super) start: Ms,
     pub(super) end: Ms,
     pub(super) owner: Option<usize>,
-    /// Who holds the lock.
+    /// The member that holds the lock.
     pub(super) holder: Option<usize>,
     /// The recorded power state.
     pub(super) power: Option<bool>,
@@ -31,12 +32,12 @@ fn member(host: &Value) -> Option<usize> {
     host.as_str()?.strip_prefix('c')?.parse().ok()
 }
 
-/// The number of a machine's node.
+/// Returns the machine number in a node name such as `m3`.
 pub(super) fn machine_of(node: &str) -> Option<usize> {
     node.strip_prefix('m')?.parse().ok()
 }
 
-/// The machines' nodes in a list.
+/// Extracts the views of the machines' nodes from a list response.
 pub(super) fn of(list: &Value, start: Ms, end: Ms) -> Vec<View> {
     let nodes = list["nodes"].as_array().into_iter().flatten();
     let view = |node: &Value| {

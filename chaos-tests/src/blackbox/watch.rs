@@ -1,5 +1,5 @@
-//! Looks at the world all the while: the service manager's rounds, the members' view of the cluster, the journals of the
-//! machines and what the compute service heard.
+//! Background tasks of a round: the service manager, and polling of the members' cluster status,
+//! the machines' journals and the compute service's power events.
 
 use super::history::Ms;
 use super::services::{CARD, CHASSIS, What, compute_control, control, entry};
@@ -8,16 +8,16 @@ use super::world::{PowerEvent, Sample, World, pause};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// How often the service manager looks.
+/// The poll interval of the service manager.
 const TEND_MS: Ms = 100;
-/// How often each member is asked for its view.
+/// The interval at which each member's cluster status is sampled.
 const LOOK_MS: Ms = 300;
-/// How often each is asked for the owners of the machines.
+/// The interval at which the nodes' owners and locks are read from each member.
 const VIEW_MS: Ms = 80;
 /// How often journals are read: a machine keeps 64 entries.
 const JOURNAL_MS: Ms = 500;
 
-/// Starts again what ended by itself.
+/// Restarts members that have exited.
 pub(super) async fn tend(world: &World) {
     loop {
         for member in &world.members {
@@ -34,7 +34,7 @@ pub(super) async fn tend(world: &World) {
     }
 }
 
-/// Asks a member for its view of the cluster.
+/// Polls a member's view of the cluster.
 pub(super) async fn look(world: &World, number: usize) {
     loop {
         if let Some(sample) = sample(world, number).await {
@@ -44,8 +44,9 @@ pub(super) async fn look(world: &World, number: usize) {
     }
 }
 
-/// Asks a member who owns and holds the machines' nodes. A member that was away owns its nodes again within 100 ms, and what it
-/// does before that must not pass for its right.
+/// Polls a member for the owners and lock holders of the machines' nodes. The interval is short
+/// because a returning member owns its nodes again within 100 ms, and its commands before that must
+/// not look legitimate.
 pub(super) async fn view(world: &World, number: usize) {
     loop {
         let start = world.now();
@@ -84,7 +85,8 @@ async fn sample(world: &World, number: usize) -> Option<Sample> {
     })
 }
 
-/// Collects what the machines did and what compute was told, until the end of the round.
+/// Collects the machines' journals and the compute service's power events until the end of the
+/// round.
 pub(super) async fn collect(world: &World) {
     let mut seen = Seen::default();
     loop {
@@ -95,7 +97,8 @@ pub(super) async fn collect(world: &World) {
     }
 }
 
-/// Reads what came since the last time; once more at the end of a round.
+/// The position up to which journals and power events have been read. They are read once more at
+/// the end of a round.
 #[derive(Default)]
 pub(super) struct Seen {
     journals: BTreeMap<usize, u64>,
@@ -103,7 +106,7 @@ pub(super) struct Seen {
 }
 
 impl Seen {
-    /// Goes on after what is recorded.
+    /// Returns the position after the last entries in the round's records.
     pub(super) fn of(world: &World) -> Self {
         let records = world.records();
         let events = records.told.iter().map(|event| event.number).max();
@@ -135,7 +138,7 @@ impl Seen {
                 let ago = farm_now.saturating_sub(shown["at_ms"].as_u64().unwrap_or(0));
                 let entry = entry(machine.number, number, now.saturating_sub(ago), &shown);
                 if machine.number == CHASSIS && entry.what == What::Edge("off".to_owned()) {
-                    // The card has no power any more; its BMC lives on.
+                    // The card loses its power with the chassis, but its BMC keeps running.
                     let path = format!("/v1/machines/{CARD}/power");
                     control("PUT", &path, &json!({"state": "off"})).await?;
                 }

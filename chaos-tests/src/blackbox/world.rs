@@ -1,4 +1,4 @@
-//! What a round's parts have in common: members, clock, and the records of what happened.
+//! The shared state of a round: members, clock, and the records of all observations.
 
 use super::flows::{Fleet, Flow, NetworkChange};
 use super::history::{Call, Ms};
@@ -20,22 +20,22 @@ pub(super) struct World {
     records: Mutex<Records>,
 }
 
-/// How everything was at the end.
+/// The state at the end of a round.
 #[derive(Debug, Default)]
 pub(super) struct Final {
     /// All nodes as each member shows them, by name.
     pub(super) nodes: BTreeMap<usize, BTreeMap<String, Value>>,
-    /// What the compute service knows: its counts, and its servers by instance.
+    /// The compute service's counters, and its servers by instance.
     pub(super) compute: Value,
     /// Each change of the networks of a machine.
     pub(super) networks: Vec<NetworkChange>,
-    /// What was not well within the limit.
+    /// The problems that did not heal within the timeout.
     pub(super) unhealed: Vec<String>,
-    /// How long it took.
+    /// How long the healing took.
     pub(super) healed_after_ms: Ms,
 }
 
-/// What happened so far.
+/// All observations of a round so far.
 #[derive(Default)]
 pub(super) struct Records {
     pub(super) calls: Vec<Call>,
@@ -50,7 +50,7 @@ pub(super) struct Records {
     pub(super) refusals: Vec<(Ms, String)>,
 }
 
-/// Something to show in the timeline.
+/// An event for the timeline of the report.
 #[derive(Clone, Debug)]
 pub(super) struct Event {
     pub(super) at: Ms,
@@ -58,44 +58,44 @@ pub(super) struct Event {
     pub(super) text: String,
 }
 
-/// What came of an injection.
+/// The outcome of an injection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Outcome {
-    /// It was there and is undone.
+    /// The fault was injected and has been undone.
     Installed,
-    /// It could not be made, with the reason.
+    /// The fault could not be injected, for this reason.
     Skipped(String),
-    /// Something went wrong on the way: nobody knows how much of it was there.
+    /// The injection failed with an error, so the fault may have been partly applied.
     Indeterminate(String),
 }
 
-/// A fault that was made.
+/// The record of one injected fault.
 #[derive(Clone, Debug)]
 pub(super) struct Injection {
     pub(super) start: Ms,
     pub(super) end: Ms,
     pub(super) name: &'static str,
-    /// Members that it concerned.
+    /// The affected members.
     pub(super) members: Vec<usize>,
     pub(super) detail: String,
     pub(super) outcome: Outcome,
 }
 
-/// How the cluster looked at a moment, as one of its members showed it.
+/// The cluster status that one member reported at one time.
 #[derive(Clone, Debug)]
 pub(super) struct Sample {
     pub(super) at: Ms,
-    /// The member that showed it.
+    /// The member that reported the status.
     pub(super) by: usize,
     pub(super) leader: Option<usize>,
     /// Nodes of each member.
     pub(super) owned: BTreeMap<usize, u64>,
     pub(super) unowned: u64,
-    /// The oldest power state in the fleet.
+    /// The age of the oldest power state in the fleet.
     pub(super) stale_ms: Option<u64>,
 }
 
-/// A power event that the compute service took.
+/// A power event that the compute service accepted.
 #[derive(Clone, Debug)]
 pub(super) struct PowerEvent {
     pub(super) number: u64,
@@ -105,7 +105,7 @@ pub(super) struct PowerEvent {
 }
 
 impl World {
-    /// Whether every member says that all are alive.
+    /// Whether every member reports all members as alive.
     pub(super) async fn all_up(&self) -> bool {
         for member in &self.members {
             let Some(list) = member.look("/v1/conductors").await else {
@@ -146,14 +146,13 @@ impl World {
         &self.members[number - 1]
     }
 
-    /// Notes an event of a member; 0 is the harness.
+    /// Records an event of a member; 0 is the harness.
     pub(super) fn note(&self, member: usize, text: String) {
         let at = self.now();
         self.records().events.push(Event { at, member, text });
     }
 }
 
-/// Waits.
 pub(super) async fn pause(ms: Ms) {
     tokio::time::sleep(Duration::from_millis(ms)).await;
 }

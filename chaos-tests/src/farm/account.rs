@@ -1,21 +1,22 @@
 //! The account of a BMC: its password, and the lockout rules of the strictest vendors.
 
-/// Failed logins in a row that lock the account if they fall within so many milliseconds: three in
-/// 60 s (iDRAC 9) and four in 600 s (GB200), both at a fifth, like `LOGIN_WINDOW`.
+/// The lockout rules, each as a number of consecutive failed logins and a window in milliseconds:
+/// three in 60 s (iDRAC 9) and four in 600 s (GB200). The windows are scaled to a fifth, like
+/// `LOGIN_WINDOW`.
 const LOCKOUTS: [(usize, u64); 2] = [(3, 12_000), (4, 120_000)];
 
 /// The password of a new BMC.
 pub const FIRST_PASSWORD: &str = "password";
 
-/// See the module. Sessions stay valid when the password changes.
+/// The account of a simulated BMC. Sessions stay valid when the password changes.
 #[derive(Clone, Debug)]
 pub struct Account {
     password: Box<str>,
-    /// When it refused a login, since it last accepted one.
+    /// The times of the refused logins since the last successful one.
     in_a_row: Vec<u64>,
     /// How many logins it has refused in all.
     pub refused: usize,
-    /// When it was locked. It stays so.
+    /// When the account was locked. It is never unlocked.
     pub locked_at: Option<u64>,
 }
 
@@ -35,7 +36,7 @@ impl Account {
         self.password = password.into();
     }
 
-    /// Whether it accepts this login.
+    /// Attempts a login and returns whether it succeeded. A failure counts towards the lockout.
     pub(super) fn log_in(&mut self, password: &str, now: u64) -> bool {
         if self.locked_at.is_none() && password == &*self.password {
             self.in_a_row.clear();

@@ -1,4 +1,5 @@
-//! One machine: the one of `baton-bmc-sim`, the ledger of who commanded it, and the sessions of its BMC.
+//! One simulated machine: the power model of `baton-bmc-sim`, a ledger of received commands, and
+//! the sessions of its BMC.
 
 use super::{Account, Asker};
 use crate::rng::Rng;
@@ -15,10 +16,11 @@ use std::time::Duration;
 /// How long a machine takes to change its power, in milliseconds.
 const CHANGE_MS: (u64, u64) = (50, 2500);
 
-/// One change in ten is slower than that.
+/// The duration of a slow power change, which is one change in ten.
 const SLOW_CHANGE_MS: (u64, u64) = (2500, 5000);
 
-/// Lines of a machine's journal that are kept until they are in the trace; one event writes three at most.
+/// The capacity of a machine's journal, which holds lines until they are copied to the trace. One
+/// event writes at most three.
 const JOURNAL: u16 = 8;
 
 /// A command that reached a machine.
@@ -28,18 +30,19 @@ pub struct Received {
     pub sent: u64,
     /// When it arrived.
     pub arrived: u64,
-    /// Who sent it.
+    /// The process that sent the command.
     pub from: Asker,
-    /// The tenure under which it left; `None` if the lease was not even asked.
+    /// The node's epoch at the sender's last lease check; `None` if the sender never checked its
+    /// lease.
     pub epoch: Option<Epoch>,
-    /// What it orders.
+    /// The requested power action.
     pub action: PowerAction,
 }
 
-/// See the module.
+/// A simulated machine that is only switched on and off, with its BMC.
 #[derive(Clone, Debug)]
 pub struct Machine {
-    /// The node that it is.
+    /// The id of the machine's node.
     pub node: NodeId,
     /// Every command, in the order of arrival.
     pub ledger: Vec<Received>,
@@ -49,7 +52,7 @@ pub struct Machine {
     /// When each read arrived at its BMC, and from whom, also while the BMC was silent.
     pub calls: Vec<(u64, Host)>,
     power: machine::Machine,
-    /// What its power was when something last became due.
+    /// The power state at the last call of `settle`.
     reading: PowerReading,
     /// The last line of its journal that is in the trace.
     traced: u64,
@@ -84,13 +87,13 @@ impl Machine {
         }
     }
 
-    /// Its power, also on the way from one state to the other.
+    /// Returns the power state, including the transitional states.
     #[must_use]
     pub const fn reading(&self) -> PowerReading {
         self.reading
     }
 
-    /// Whether its BMC answers nothing.
+    /// Whether the BMC ignores all requests.
     #[must_use]
     pub const fn is_silent(&self) -> bool {
         self.silent
@@ -110,7 +113,7 @@ impl Machine {
         self.reads.insert(host, now);
     }
 
-    /// This session, or a new one where it is not open (any more).
+    /// Returns `known` if that session is open, and otherwise opens a new session.
     pub(super) fn session(&mut self, known: Option<u32>) -> u32 {
         if let Some(known) = known.filter(|known| self.sessions.contains(known)) {
             return known;
@@ -129,7 +132,7 @@ impl Machine {
         self.sessions.remove(&session);
     }
 
-    /// Everything that is due by `now` happens.
+    /// Advances the machine to `now`, and copies its power changes to the trace.
     pub(super) fn settle(&mut self, now: u64, trace: &Trace) {
         self.reading = self.power.power(Mono(now));
         let journal = self.power.journal(Mono(now));
@@ -154,7 +157,7 @@ impl Machine {
         self.settle(now, trace);
     }
 
-    /// The newest command replaces what an older one had still to do.
+    /// Executes a command. It replaces any unfinished power change of an older command.
     pub(super) fn command(&mut self, received: Received, trace: &Trace) {
         let Received {
             from,

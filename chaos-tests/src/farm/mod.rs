@@ -1,8 +1,9 @@
-//! The machines and their BMCs: what a real rack would show to whoever stands before it.
+//! The simulated machines and their BMCs, which are the ground truth about power.
 //!
-//! Every command that reaches a machine goes into its ledger with who sent it and under which tenure; every change of
-//! power with what caused it. Questions and answers take their time, a silent BMC answers nothing, and a conductor may be
-//! cut off from all of them. Commands travel no longer than the two margins between the end of a lease and a takeover.
+//! Every command that reaches a machine goes into its ledger, with the sender and the epoch. Every
+//! power change is traced with its cause. Requests and responses are delayed, a silent BMC does not
+//! respond, and a conductor may be cut off from all BMCs. A command is in flight no longer than the
+//! two margins between the end of a lease and a takeover.
 
 mod account;
 mod machine;
@@ -26,7 +27,8 @@ use tokio::sync::oneshot;
 /// Usual delay between a conductor and a BMC, in milliseconds, one way.
 const DELAY_MS: (u64, u64) = (2, 12);
 
-/// One packet in fifty finds the BMC busy and waits so long. Less than twice the margin of a session.
+/// One packet in fifty finds the BMC busy and is delayed by `SLOW_MS`, which is less than twice the
+/// margin of a session.
 const SLOW_ONE_IN: u64 = 50;
 const SLOW_MS: (u64, u64) = (50, 250);
 
@@ -39,10 +41,10 @@ pub(crate) const fn packet_delay(chance: &mut Rng) -> u64 {
     delay
 }
 
-/// What is asked of a BMC.
+/// A request to a BMC.
 #[derive(Clone, Debug)]
 pub(crate) enum Question {
-    /// The power state; opens a session where this one is not (any more).
+    /// Reads the power state. Opens a new session if `session` is not open.
     Read {
         session: Option<u32>,
         password: Box<str>,
@@ -53,11 +55,11 @@ pub(crate) enum Question {
         epoch: Option<Epoch>,
         session: Option<u32>,
     },
-    /// The end of a session, whoever opened it.
+    /// Ends a session, regardless of which conductor opened it.
     End { session: u32 },
 }
 
-/// What a BMC answers.
+/// The response of a BMC.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Answer {
     Reading {
@@ -70,12 +72,12 @@ pub(crate) enum Answer {
     Refused,
 }
 
-/// Who asks.
+/// Identifies one conductor process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Asker {
-    /// The conductor.
+    /// The host that the process runs on.
     pub host: Host,
-    /// Its start, counted from one.
+    /// The number of the process's start on that host, counted from one.
     pub boot: u64,
 }
 
@@ -99,11 +101,11 @@ struct Inner {
     chance: Rng,
     trace: Trace,
     machines: BTreeMap<Box<str>, Machine>,
-    /// Conductors that no BMC hears.
+    /// Conductors that are cut off from all BMCs.
     cut: BTreeSet<Host>,
 }
 
-/// See the module. Clones are the same farm.
+/// All simulated machines that are only switched. Clones share their state.
 #[derive(Clone)]
 pub struct Farm(Arc<Mutex<Inner>>);
 
@@ -133,7 +135,7 @@ impl Farm {
             .insert(address.into(), Machine::new(node, on, chance));
     }
 
-    /// Everything that is due by `now` happens.
+    /// Advances all machines to `now`, and delivers the packets that are due.
     pub fn deliver(&self, now: u64) {
         let mut inner = self.inner();
         inner.due.advance(now);
@@ -152,20 +154,21 @@ impl Farm {
         self.inner().machines.keys().cloned().collect()
     }
 
-    /// Looks at one machine.
+    /// Calls the closure with the machine at this address, if there is one.
     pub fn look<R>(&self, address: &str, look: impl FnOnce(&Machine) -> R) -> Option<R> {
         self.inner().machines.get(address).map(look)
     }
 
-    /// Looks at every machine.
+    /// Returns a copy of every machine.
     #[must_use]
     pub fn machines(&self) -> Vec<Machine> {
         self.inner().machines.values().cloned().collect()
     }
 
-    // --- Faults -------------------------------------------------------------------------------------
+    // ---
+    // Faults -------------------------------------------------------------------------------------
 
-    /// Somebody presses the button of a machine.
+    /// Presses the power button of a machine.
     pub fn press(&self, address: &str) {
         let mut inner = self.inner();
         let (now, trace) = (inner.due.now(), inner.trace.clone());
@@ -181,21 +184,21 @@ impl Farm {
         }
     }
 
-    /// A BMC stops answering, or answers again.
+    /// Makes a BMC stop responding, or respond again.
     pub fn set_silent(&self, address: &str, silent: bool) {
         if let Some(machine) = self.inner().machines.get_mut(address) {
             machine.set_silent(silent);
         }
     }
 
-    /// Somebody changes the password on a BMC.
+    /// Changes the password on a BMC.
     pub fn set_password(&self, address: &str, password: &str) {
         if let Some(machine) = self.inner().machines.get_mut(address) {
             machine.account.set_password(password);
         }
     }
 
-    /// A conductor loses its way to all BMCs, or finds it again.
+    /// Cuts a conductor off from all BMCs, or reconnects it.
     pub fn set_cut(&self, host: Host, cut: bool) {
         let mut inner = self.inner();
         if cut {
@@ -211,7 +214,8 @@ impl Farm {
         self.inner().cut.contains(&host)
     }
 
-    // --- Conversations ------------------------------------------------------------------------------
+    // ---
+    // Conversations ------------------------------------------------------------------------------
 
     pub(crate) fn ask(
         &self,
@@ -243,7 +247,8 @@ impl Inner {
         self.due.send(delay, event);
     }
 
-    /// Datagrams: what arrives at a closed door is gone, and whoever asked runs into its time limit.
+    /// Delivers a packet. As with UDP, an undeliverable packet is dropped, and the caller times
+    /// out.
     fn arrive(&mut self, event: Event) {
         match event {
             Event::Ask {
@@ -325,7 +330,7 @@ impl Inner {
             }
             Event::Answer { to, answer, reply } => {
                 if !self.cut.contains(&to) {
-                    // The asker may have given up, or be gone.
+                    // The caller may have timed out or died.
                     reply.send(answer).ok();
                 }
             }

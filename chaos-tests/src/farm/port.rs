@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// See the module.
+/// The BMC client of one conductor process, which sends its calls to the farm.
 pub struct FarmPort {
     farm: Farm,
     me: Asker,
-    /// The tenure under which the lease was last asked, by node: the check stands right before the command.
+    /// The epoch of each node at the last lease check, which comes right before a command.
     checked: Mutex<BTreeMap<NodeId, Epoch>>,
     /// The open session with each BMC.
     sessions: Mutex<BTreeMap<Box<str>, Session>>,
@@ -29,14 +29,15 @@ pub struct FarmPort {
 /// The number of a session, and the password with which it was opened.
 type Session = (u32, Box<str>);
 
-/// Every third BMC is used without sessions, as Redfish with basic authentication is: nothing there stops a late write.
+/// Whether this BMC uses sessions. Every third BMC does not, like Redfish with basic
+/// authentication, so nothing stops a delayed command there.
 fn has_sessions(address: &str) -> bool {
     let last = address.rsplit('.').next();
     last.and_then(|last| last.parse::<u32>().ok())
         .is_none_or(|number| number % 3 != 0)
 }
 
-/// Of the reads of a conductor that sends stray commands, one in so many is followed by one.
+/// With `Plant::StrayCommand`, one in this many reads comes with a stray command.
 const STRAY_ONE_IN: u64 = 20;
 
 impl FarmPort {
@@ -53,7 +54,7 @@ impl FarmPort {
         }
     }
 
-    /// The lease was asked for a write to `node`.
+    /// Records the epoch of a lease check for a command to `node`.
     pub fn about_to_write(&self, node: NodeId, epoch: Epoch) {
         self.checked
             .lock()
@@ -81,7 +82,7 @@ impl FarmPort {
         };
     }
 
-    /// The planted bug: a command that nobody asked for.
+    /// Implements `Plant::StrayCommand`: occasionally sends a power-off that nobody requested.
     fn stray(&self, address: &str) {
         let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
         *reads += 1;
@@ -107,7 +108,7 @@ impl FarmPort {
         if let Ok(Ok(answer)) = tokio::time::timeout_at(deadline, answer).await {
             return Ok(answer);
         }
-        // Whoever asked cannot tell a lost packet from a slow BMC.
+        // A caller cannot distinguish a lost packet from a slow BMC, so wait for the full timeout.
         tokio::time::sleep_until(deadline).await;
         Err(silent(address, operation, budget))
     }

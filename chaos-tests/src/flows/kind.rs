@@ -1,11 +1,11 @@
-//! The flows that users ask for: from which state, with which request, and where they end.
+//! The flows that users request: their start states, requests and target states.
 
 use baton_flows::requests::{self, run_steps, step, verb, with_steps};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
 
-/// A flow.
+/// The kind of a provisioning flow.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// The deployment of a new instance.
@@ -24,7 +24,7 @@ pub enum Kind {
     Inspect,
     /// The boot of the rescue ramdisk.
     Rescue,
-    /// The way back to the instance.
+    /// The return from rescue to the instance.
     Unrescue,
     /// The adoption of a machine as it is.
     Adopt,
@@ -74,14 +74,15 @@ impl Kind {
         }
     }
 
-    /// Whether a user can ask for it now.
+    /// Whether a user can request this flow for the node in its current state.
     pub(super) fn is_possible(self, node: &NodeRecord) -> bool {
         let state = node.provision_state;
         let is_allowed = state.after(self.verb(state)).is_some();
         match self {
             Self::Bios => is_allowed && &*node.driver == "redfish",
             Self::Firmware | Self::Raid => Self::Bios.is_possible(node) && !node.disable_power_off,
-            // The fake machine has no ports or volumes that somebody else has attached for an instance.
+            // The fake machine cannot model ports or volumes that were attached outside baton for
+            // an instance.
             Self::Adopt => {
                 is_allowed && node.instance_uuid.is_none() && !node.interfaces.has_volumes()
             }
@@ -123,7 +124,7 @@ impl Kind {
         }
     }
 
-    /// Whether this state is its target.
+    /// Whether `state` is the target state of this flow.
     pub(super) fn ends_in(self, state: State) -> bool {
         match self {
             Self::Deploy | Self::Rebuild | Self::Service | Self::Unrescue | Self::Adopt => {

@@ -1,4 +1,4 @@
-//! One machine that runs flows, with the committed record of its node and the checker of both.
+//! One machine that runs flows, with the committed record of its node and an invariant checker.
 
 use super::{Kind, Reply, Request, Response};
 use crate::farm::{Asker, address};
@@ -31,8 +31,8 @@ const DURATIONS: Durations = Durations {
     job: Duration::from_secs(7),
 };
 
-/// The only reasons for which a flow may end early: an act of its user, or a lost response to a call
-/// that must not be repeated. The manual promises that a flow survives all other failures.
+/// The only reasons for which a flow may end early: an act of its user, or a lost response to a
+/// call that must not be repeated. The manual promises that a flow survives all other failures.
 const REASONS: [&str; 4] = [
     "An administrator broke the lock",
     "aborted",
@@ -40,19 +40,20 @@ const REASONS: [&str; 4] = [
     "did not respond to `power reset`",
 ];
 
-/// What a clean-up that baton will retry adds to `last_error`. It is no error of the flow.
+/// The text that baton adds to `last_error` for a clean-up that it will retry. This is not a
+/// failure of the flow.
 const CLEAN_UP_NOTE: &str = "The machine may still have its former networks and volumes";
 
 /// How a flow has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Outcome {
-    /// The flow.
+    /// The kind of the flow.
     pub kind: Kind,
-    /// It has reached its target without an error.
+    /// Whether the flow has reached its target without an error.
     pub is_complete: bool,
 }
 
-/// See the module.
+/// A fake machine that runs flows, with its node's record, its checker and the results so far.
 pub struct FlowMachine {
     /// The flows that have ended, the oldest first.
     pub outcomes: Vec<Outcome>,
@@ -65,10 +66,10 @@ pub struct FlowMachine {
     pub(super) requested: BTreeMap<RequestId, Kind>,
     /// When the record has last changed, or a job has last been writing.
     pub(super) changed_at: u64,
-    /// Until then a conductor is paused in a call for it.
+    /// Until this time, a conductor is paused at a breakpoint in a call for this machine.
     pub(super) held_until: u64,
     running: Option<Kind>,
-    /// Its user has switched the machine in the running flow, which may then time out.
+    /// Whether the user has switched the machine during the running flow, which may then time out.
     was_switched: bool,
     node: Arc<NodeRecord>,
     /// How many committed versions of the record were checked.
@@ -83,7 +84,8 @@ pub struct FlowMachine {
     trace: Trace,
 }
 
-/// Redfish and IPMI take turns. Of each six, two have `disable_power_off` and one boots from a volume.
+/// Creates the node of a machine. Redfish and IPMI alternate. Of every six nodes, two have
+/// `disable_power_off` and one boots from a volume.
 fn node(number: u64, chance: &mut Rng) -> NodeRecord {
     let id = NodeId(Uuid::from_u64_pair(chance.bits(), chance.bits()));
     let state = chance.pick(&[State::Manageable, State::Available, State::Active]);
@@ -158,14 +160,15 @@ impl FlowMachine {
         &self.address
     }
 
-    /// How many requests of former conductors have reached its networks and volumes.
+    /// Counts the delayed requests of previous conductors that have changed its networks and
+    /// volumes.
     #[must_use]
     pub fn late_requests(&self) -> usize {
         let events = self.machine.journal().iter();
         events.filter(|(_, one)| *one == Event::LateRequest).count()
     }
 
-    /// Checks that it is at rest now.
+    /// Checks that the node is in a stable state and that nothing is left behind.
     ///
     /// # Errors
     /// The first invariant that does not hold.
@@ -173,7 +176,8 @@ impl FlowMachine {
         self.checker.clone().at_rest(&self.node, &self.machine)
     }
 
-    /// Whether it is at rest. If so, a late request excuses no later mistake.
+    /// Whether `at_rest` succeeds. If so, earlier delayed requests no longer excuse wrong
+    /// connections.
     pub(super) fn settle(&mut self) -> bool {
         self.at_rest().is_ok() && self.checker.at_rest(&self.node, &self.machine).is_ok()
     }
@@ -263,7 +267,7 @@ impl FlowMachine {
         }
     }
 
-    /// Notes the start and the end of a flow.
+    /// Tracks the start and the end of a flow, and checks the reason of an early end.
     fn follow_flow(&mut self) {
         let node = self.node.clone();
         let (state, error) = (node.provision_state, node.last_error.as_deref());

@@ -31,7 +31,7 @@ type Reply<E> = oneshot::Sender<Result<Answer, E>>;
 /// A call for a machine.
 enum Request {
     Bmc(Call, Reply<BmcError>),
-    /// With the record as its sender knows it.
+    /// A call to the agent or a service, with the sender's copy of the node record.
     Agent(Arc<NodeRecord>, AgentCall, Reply<AgentFailure>),
 }
 
@@ -56,9 +56,9 @@ struct Inner {
     due: Timeline<(Asker, Packet)>,
     chance: Rng,
     machines: Vec<FlowMachine>,
-    /// The next conductor at each of these is paused for so many milliseconds.
+    /// The next conductor that reaches one of these points is paused for the given milliseconds.
     breakpoints: BTreeMap<Breakpoint, u64>,
-    /// The pauses that have to begin.
+    /// The pauses that the nemesis has yet to start.
     pauses: Vec<(Host, u64)>,
 }
 
@@ -84,13 +84,14 @@ impl Fleet {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Something of each machine.
+    /// Calls `read` with each machine and collects the results.
     pub fn each<R>(&self, read: impl FnMut(&FlowMachine) -> R) -> Vec<R> {
         self.inner().machines.iter().map(read).collect()
     }
 
-    /// Everything that is due by `now` happens. Machines change only here, after their checkers have
-    /// seen all committed records, so the checkers see both in their true order.
+    /// Advances all machines to `now`, and delivers the packets that are due. Machines change only
+    /// here, after their checkers have seen all committed records, so the checkers see records and
+    /// machine events in their true order.
     pub fn deliver(&self, now: u64, oracle: &Oracle, farm: &Farm) {
         let inner = &mut *self.inner();
         inner.due.advance(now);
@@ -111,7 +112,7 @@ impl Fleet {
         }
     }
 
-    /// A BMC stops responding, or responds again.
+    /// Makes a BMC stop responding, or respond again.
     pub fn set_silent(&self, address: &str, silent: bool) {
         let machines = &mut self.inner().machines;
         if let Some(machine) = machines.iter_mut().find(|one| one.address() == address) {
@@ -119,12 +120,12 @@ impl Fleet {
         }
     }
 
-    /// The next conductor that reaches this point is to be paused.
+    /// Requests a pause of the next conductor that reaches this point.
     pub fn set_breakpoint(&self, at: Breakpoint, for_ms: u64) {
         self.inner().breakpoints.insert(at, for_ms);
     }
 
-    /// No conductor is to be paused any more.
+    /// Removes all breakpoints and pending pauses.
     pub fn clear_breakpoints(&self) {
         let mut inner = self.inner();
         inner.breakpoints.clear();
@@ -137,7 +138,8 @@ impl Fleet {
         self.inner().pauses.pop()
     }
 
-    /// A conductor has reached this point. With a breakpoint there, it is paused from the next tick on.
+    /// Reports that a conductor has reached this point. If a breakpoint is set there, the conductor
+    /// is paused from the next tick on.
     fn reach(&self, point: Breakpoint, host: Host, node: NodeId) {
         let inner = &mut *self.inner();
         let Some(for_ms) = inner.breakpoints.remove(&point) else {

@@ -6,10 +6,10 @@ use baton_model::ids::{NodeId, RequestId, Revision};
 use baton_model::node::early_end;
 use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest};
 
-/// How baton says that it waits for a job that it knows nothing about.
+/// The text in `waiting_for` while baton waits for a job that may never have reached the BMC.
 const LOST_JOB: &str = "the response to the command was lost";
 
-/// What a user does.
+/// An action of a user.
 #[derive(Clone, Debug)]
 pub(super) enum Action {
     /// A request to the owner of the node.
@@ -17,7 +17,7 @@ pub(super) enum Action {
     /// An enrolment, or an edit of the revision that the user has read.
     Propose(Box<Command>),
     BreakLock,
-    /// Breaks the lock of this revision if baton says that it waits for a lost job.
+    /// Breaks the lock of this revision if baton reports that it waits for a lost job.
     BreakLostJob(Revision),
 }
 
@@ -75,7 +75,8 @@ async fn propose(conductor: &Conductor, command: Command) -> Result<(), Failure>
     }
 }
 
-/// As the admin API does it: the outcome is decided from this conductor's copy of the record.
+/// Breaks a lock like the admin API, which decides the outcome from this conductor's copy of the
+/// record.
 async fn break_lock(
     conductor: &Conductor,
     node: NodeId,

@@ -19,11 +19,12 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 /// The timeout of a call to an agent or a service: as long as that of the slowest BMC command.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A connect is several requests, and only the last one changes the machine. A conductor that is
-/// paused in this time, or loses its lock, sends that one late.
+/// A connect consists of several requests, and only the last one changes the machine. A conductor
+/// that is paused or loses its lock during this time sends that last request late.
 const CONNECT_TAKES: Duration = Duration::from_millis(500);
 
-/// See the module. Calls for other machines go to the farm.
+/// The BMC and agent client of one conductor process. Calls for machines that run no flows go to
+/// the farm.
 pub struct FleetPort {
     /// The machines that run flows.
     pub fleet: Fleet,
@@ -35,7 +36,8 @@ pub struct FleetPort {
     pub plant: Plant,
 }
 
-/// The response, if it comes in time. A lost packet takes the whole time.
+/// Waits for the response, or returns `None` after `limit`. A lost packet also takes the full
+/// timeout.
 async fn response<T>(receiver: oneshot::Receiver<T>, limit: Duration) -> Option<T> {
     let deadline = Instant::now() + limit;
     if let Ok(Ok(response)) = timeout_at(deadline, receiver).await {
@@ -109,7 +111,7 @@ impl Agents for FleetPort {
         };
         let (fleet, me) = (self.fleet.clone(), self.me);
         let is_connect = matches!(call, AgentCall::Connect(_));
-        // A late copy of a repair would rarely change anything.
+        // Repairs get no breakpoint, because a delayed repair would rarely change anything.
         if is_connect && node.provision_state.is_working() {
             fleet.reach(Breakpoint::BeforeConnect, me.host, node.id);
         }

@@ -1,7 +1,7 @@
 //! The users: each has one machine, starts one flow after another, and interrupts some of them.
 //!
-//! After the failures they start nothing. They only end a maintenance and break the lock of a lost
-//! job, as the manual tells an operator to.
+//! After fault injection has ended they start nothing. They only end a maintenance and break the
+//! lock of a lost job, as the manual instructs an operator to.
 
 use super::perform::{Action, Failure, perform};
 use super::{Fleet, FlowMachine, Kind};
@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use uuid::Uuid;
 
-/// Between two looks at the node, and before a retry, in milliseconds.
+/// The delay between two polls of the node, and before a retry, in milliseconds.
 const PAUSE_MS: (u64, u64) = (200, 1200);
 
 /// The timeout of a request: longer than the wait for a lock and a proposal together.
@@ -32,10 +32,12 @@ const TIMEOUT_MS: u64 = 9_000;
 /// Attempts of one request: enough to outlast a takeover and an election.
 const ATTEMPTS_MAX: u32 = 6;
 
-/// The chance of an interruption at each look at running work: about a third of the flows get one.
+/// The probability of an interruption at each poll of running work: about a third of the flows get
+/// one.
 const INTERRUPTS_PERCENT: u64 = 3;
 
-/// A maintenance lasts at least so long: longer than a former holder of the lock can send a job.
+/// The minimum duration of a maintenance: longer than a previous holder of the lock can still send
+/// a job.
 const MAINTENANCE_MS: u64 = 2_000;
 
 /// Without a job or a new record for so long, a job may be lost. baton polls at least every 10 s.
@@ -53,15 +55,16 @@ struct Pending {
 
 struct User {
     chance: Rng,
-    /// Whether the next flow waits until the last one has left nothing behind, and a late request has
-    /// arrived and is repaired. A next flow would change the networks, and so hide a missing repair.
+    /// Whether the next flow waits until the last one has left nothing behind, and a late request
+    /// has arrived and is repaired. A next flow would change the networks, and so hide a missing
+    /// repair.
     is_patient: bool,
     next_at: u64,
     pending: Option<Pending>,
     maintenance_ends: Option<u64>,
 }
 
-/// See the module.
+/// The simulated users of all machines that run flows.
 pub struct Users {
     /// How often each kind of request has succeeded, other than those for flows.
     pub done: BTreeMap<&'static str, u64>,
@@ -91,14 +94,14 @@ impl Users {
         }
     }
 
-    /// Whether no request is under way.
+    /// Whether no request is pending.
     #[must_use]
     pub fn are_idle(&self) -> bool {
         self.users.iter().all(|user| user.pending.is_none())
     }
 
-    /// Sends the requests and heartbeats that are due, each to a random conductor. Flows are started
-    /// and interrupted only if users `work`.
+    /// Sends the requests and heartbeats that are due, each to a random conductor. Flows are
+    /// started and interrupted only if `work` is true.
     pub fn step(&mut self, fleet: &Fleet, processes: &BTreeMap<Host, Process>, work: bool) {
         let now = self.trace.now();
         for (user, machine) in self.users.iter_mut().zip(&mut fleet.inner().machines) {
@@ -180,7 +183,8 @@ fn maintenance(name: &'static str, node: &NodeRecord, on: bool) -> Decision {
 }
 
 impl User {
-    /// Ends the running attempt, if it has a response or has timed out. Returns what has succeeded.
+    /// Ends the running attempt, if it has a response or has timed out. Returns the name of the
+    /// request if it has succeeded.
     fn take_response(&mut self, now: u64, trace: &Trace) -> Option<&'static str> {
         let pending = self.pending.as_mut()?;
         let (response, deadline) = pending.response.as_mut()?;

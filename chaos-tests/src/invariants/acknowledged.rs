@@ -1,5 +1,5 @@
-//! No acknowledged write is lost: it is in the history of what was committed, no later state is without it or one that
-//! came after it, and every read that began after its answer sees it.
+//! No acknowledged write is lost: the write is in the committed history, every later state has it
+//! or a newer write, and so does every read that began after its response.
 
 use super::{moment, short};
 use crate::workload::{Ask, Call, Told};
@@ -93,7 +93,7 @@ fn written(world: &World) -> BTreeMap<(NodeId, String), u64> {
     written
 }
 
-/// The newest write to `node` that a client was told of before `before`.
+/// Returns the log index of the newest write to `node` that was acknowledged before `before`.
 fn newest_before(calls: &BTreeMap<u64, Call>, node: NodeId, before: u64) -> Option<u64> {
     calls
         .values()

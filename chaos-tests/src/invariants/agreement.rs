@@ -1,4 +1,4 @@
-//! Members that applied the same entry hold the same state, in this life and in every later one.
+//! Members that applied the same entry hold the same state, also across restarts.
 
 use super::moment;
 use crate::world::World;

@@ -1,5 +1,5 @@
-//! No power edge that nobody asked for: every command belongs to an open intent of whoever sent it, and every intent to a
-//! request of a client, or to the recorded state that a machine had left.
+//! Every power change has a cause: each command belongs to an open intent of its sender, and each
+//! intent belongs to a client's request or restores the recorded state of a machine.
 
 use super::{moment, short};
 use crate::farm::Received;
@@ -52,7 +52,7 @@ fn intent_of(version: &Version) -> Option<&Intent> {
     version.record.as_ref()?.intent.as_ref()
 }
 
-/// Intents that were opened without a request of that kind, or to force what was not the recorded state.
+/// Reports intents that match neither a client's request nor a correction to the recorded state.
 fn unfounded_intents(
     node: NodeId,
     versions: &[Version],
@@ -134,7 +134,8 @@ fn asks_for(ask: &Ask, kind: &IntentKind) -> bool {
     }
 }
 
-/// Whether an intent of the sender under its tenure was open when the command left, and has such a command in it.
+/// Whether the sender held an intent that includes this command, under the command's epoch, when
+/// the command was sent.
 fn is_covered(world: &World, versions: &[Version], command: &Received) -> bool {
     let last = versions
         .iter()

@@ -1,4 +1,5 @@
-//! Power sync corrects no more machines than its limit allows, and starts keep their distance.
+//! Power sync corrects no more machines than its limit allows, and power-ons keep their minimum
+//! interval.
 
 use super::{moment, short};
 use crate::world::World;
@@ -17,7 +18,7 @@ struct Change {
     is_automatic: bool,
 }
 
-/// All of them, by the time at which they took the lock.
+/// Returns all such changes, sorted by the time at which they took the lock.
 fn changes(world: &World) -> Vec<Change> {
     let machines: BTreeSet<NodeId> = world.workload.nodes().iter().map(|(id, _)| *id).collect();
     let mut changes = Vec::new();
@@ -51,7 +52,8 @@ fn changes(world: &World) -> Vec<Change> {
     changes
 }
 
-/// A run is shorter than the window of the brake, and no script causes differences after a resume.
+/// Checks the limit on automatic corrections. One count over the whole run suffices: a run is
+/// shorter than the window of the brake, and no script causes differences after a resume.
 pub(super) fn braked(world: &World) -> Vec<String> {
     let max = Safeguards::default().limit.map_or(0, |limit| limit.max);
     let automatic = changes(world).into_iter().filter(|one| one.is_automatic);
@@ -63,7 +65,8 @@ pub(super) fn braked(world: &World) -> Vec<String> {
     )
 }
 
-/// All machines are in one rack.
+/// Checks the interval between power-ons. It applies to every pair, because all machines are in one
+/// rack.
 pub(super) fn paced(world: &World) -> Vec<String> {
     let interval = Safeguards::default().start_interval;
     let mut starts = changes(world);

@@ -1,4 +1,5 @@
-//! A conductor that an operator has drained owns nothing until it is undrained, in whatever life.
+//! A conductor that an operator has drained owns no nodes until it is undrained, even after a
+//! restart.
 
 use super::moment;
 use crate::world::World;

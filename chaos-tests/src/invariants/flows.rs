@@ -1,5 +1,5 @@
-//! The invariants of `baton-flows` hold for each machine that runs flows: after each call and each
-//! committed change of its record, and at rest in the end.
+//! The invariants of `baton-flows` hold for each machine that runs flows: after each call, after
+//! each committed change of its record, and in the stable state at the end.
 
 use super::{moment, short};
 use crate::world::World;
@@ -15,7 +15,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
     seen.into_iter().flatten().chain(unsettled(world)).collect()
 }
 
-/// The machines that are not at rest, and why.
+/// Describes each machine that has not reached a clean stable state.
 #[must_use]
 pub fn unsettled(world: &World) -> Vec<String> {
     let wrong = world.fleet().each(|machine| {

@@ -5,7 +5,7 @@ use crate::settings::SYNC_INTERVAL;
 use crate::world::World;
 use std::time::Duration;
 
-/// Two intervals: one may have begun right before the run ended, and a read may be repeated.
+/// Two intervals: one may have begun right before the run ended, and a read may be retried.
 const READ_WITHIN: Duration = SYNC_INTERVAL.saturating_mul(2);
 
 pub(super) fn check(world: &World) -> Vec<String> {

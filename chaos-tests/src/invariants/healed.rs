@@ -1,5 +1,5 @@
-//! Once nothing goes wrong any more, everything heals: every conductor is alive, every node is owned, has its actor and no
-//! open intent, and its machine is in the recorded state.
+//! After the faults have ended, everything heals: every conductor is alive, every node is owned,
+//! has its actor and no open intent, and its machine is in the recorded state.
 
 use super::short;
 use crate::world::World;
@@ -10,7 +10,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
     unhealed(world)
 }
 
-/// What has not healed yet.
+/// Describes each problem that has not healed yet.
 #[must_use]
 pub fn unhealed(world: &World) -> Vec<String> {
     let conductors = world.conductors();

@@ -1,7 +1,8 @@
-//! What must hold of every run, one property in each file.
+//! The invariants of every run, one property in each file.
 //!
-//! Each looks at what the world recorded (the oracle's history, the farm's ledgers, the clients' history) once the run is
-//! over and everything has healed, and says what is wrong in words that name machine, conductor and moment.
+//! Each check runs after the world has healed. It reads the oracle's history, the farm's ledgers
+//! and the clients' history, and returns messages that name the machine, the conductor and the time
+//! of each violation.
 
 mod acknowledged;
 mod agreement;
@@ -25,9 +26,9 @@ use std::fmt;
 /// A broken invariant.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
-    /// Which one.
+    /// The name of the invariant.
     pub invariant: &'static str,
-    /// What was seen.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -55,7 +56,7 @@ const ALL: &[(&str, Check)] = &[
     ("flows", flows::check),
 ];
 
-/// Everything that is wrong with a run.
+/// Checks all invariants and returns their violations.
 #[must_use]
 pub fn check(world: &World) -> Vec<Violation> {
     ALL.iter()
@@ -67,7 +68,7 @@ pub fn check(world: &World) -> Vec<Violation> {
         .collect()
 }
 
-/// A moment as in the trace.
+/// Formats a time as the trace does.
 fn moment(ms: u64) -> String {
     format!("{}.{:03}", ms / 1000, ms % 1000)
 }

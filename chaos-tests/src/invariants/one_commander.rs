@@ -1,4 +1,5 @@
-//! No machine is commanded by two owners: once a tenure has ended, no command of it reaches the machine.
+//! No machine is commanded by two owners: once an epoch has ended, no command of that epoch reaches
+//! the machine.
 
 use super::{moment, short};
 use crate::oracle::Version;
@@ -44,7 +45,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
     wrong
 }
 
-/// The entry that ended tenure `epoch` before `at`, if one did.
+/// Returns the version of the record that ended `epoch` before `at`, if there is one.
 fn superseded(versions: &[Version], at: u64, epoch: u64) -> Option<&Version> {
     versions.iter().find(|version| {
         let now = version.record.as_ref().map(|record| record.epoch.0);

@@ -1,4 +1,4 @@
-//! No lease outlives its session: whoever may act is known to all as alive.
+//! No lease outlives its session: a conductor that may act is recorded as alive.
 
 use super::moment;
 use crate::world::World;

@@ -1,5 +1,5 @@
-//! The compute service hears of every power change: of each instance in order, nothing twice whose answer came, and in the
-//! end the state that is recorded.
+//! Nova receives every power change: the events of each instance arrive in order, a process never
+//! repeats an acknowledged event, and the last event has the recorded state.
 
 use super::{moment, short};
 use crate::compute::Said;

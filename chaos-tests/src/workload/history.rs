@@ -1,4 +1,4 @@
-//! What the clients asked, what they were told, and when.
+//! The history of client requests, with their results and times.
 
 use crate::world::net::Host;
 use baton_model::corrections::CorrectionsCommand;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// What a client asks.
+/// A client's request about a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Ask {
     /// Enroll the node.
@@ -18,11 +18,11 @@ pub enum Ask {
     Manage,
     /// Change its power.
     Power(PowerRequest),
-    /// The same as part of a bulk action, whose starts are paced.
+    /// Change its power as part of a bulk action, whose starts are paced.
     PacedPower(PowerRequest),
-    /// Decide about corrections.
+    /// Hold, resume or accept corrections.
     Corrections(CorrectionsCommand),
-    /// Take its instance away, and switch off automated cleaning, for which it has no agent.
+    /// Remove its instance, and disable automated cleaning, because the machine has no agent.
     Release,
     /// Make it available.
     Provide,
@@ -54,16 +54,16 @@ impl fmt::Display for Ask {
     }
 }
 
-/// What a client was told.
+/// The result of a request, as the client sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Told {
-    /// It is done or accepted; the entry that did it, where the answer names one.
+    /// Executed or accepted; holds the log index if the response has one.
     Done(Option<u64>),
-    /// The answer to a read.
+    /// The value that a read returned.
     Value(Option<String>),
-    /// Certainly not done.
+    /// Certainly not executed.
     Refused(String),
-    /// Perhaps done.
+    /// Possibly executed.
     Unknown(String),
 }
 
@@ -83,19 +83,20 @@ impl fmt::Display for Told {
 /// One request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Call {
-    /// Of which conductor.
+    /// The conductor that received the request.
     pub host: Host,
-    /// About which node.
+    /// The node that the request concerns.
     pub node: NodeId,
-    /// What.
+    /// The content of the request.
     pub ask: Ask,
     /// When it was sent.
     pub from: u64,
-    /// When the answer came and what it was; `None` if none came, so it is unknown.
+    /// The time and the result of the response; `None` if no response came, so the outcome is
+    /// unknown.
     pub told: Option<(u64, Told)>,
 }
 
-/// All requests, by number. Clones are the same history.
+/// All requests, by number. Clones share their state.
 #[derive(Clone, Default)]
 pub struct History(Arc<Mutex<BTreeMap<u64, Call>>>);
 
@@ -104,7 +105,7 @@ impl History {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A request is sent; its number.
+    /// Records a request that is being sent, and returns its number.
     pub fn begin(&self, call: Call) -> u64 {
         let mut calls = self.calls();
         let number = calls.last_key_value().map_or(1, |(last, _)| last + 1);
@@ -112,7 +113,7 @@ impl History {
         number
     }
 
-    /// Its answer has come.
+    /// Records the result of a request.
     pub fn end(&self, number: u64, at: u64, told: Told) {
         if let Some(call) = self.calls().get_mut(&number) {
             call.told = Some((at, told));

@@ -18,7 +18,7 @@ use uuid::Uuid;
 /// Between two requests, in milliseconds.
 const PAUSE_MS: (u64, u64) = (40, 400);
 
-/// See the module.
+/// The simulated clients, with their nodes and their history.
 pub struct Workload {
     chance: Rng,
     trace: Trace,
@@ -55,13 +55,13 @@ impl Workload {
         &self.nodes
     }
 
-    /// What was asked and told.
+    /// Returns all requests and their results.
     #[must_use]
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// Sends a request if one is due. Only conductors that have started are asked.
+    /// Sends a request if one is due. Requests go only to conductors that have started.
     pub fn step(&mut self, now: u64, processes: &BTreeMap<Host, Process>) {
         if now < self.next_at {
             return;
@@ -86,7 +86,7 @@ impl Workload {
                 }
             }
             35..75 => Ask::Write(format!("w{}", self.chance.bits() % 1_000_000_007)),
-            // Half of the reads ask for what somebody was just told is written.
+            // Half of the reads target the node of the last acknowledged write.
             kind => {
                 let written = self.history.last_written().filter(|_| kind < 88);
                 node = written.unwrap_or(node);

@@ -1,4 +1,4 @@
-//! One request, from its sending to its answer, within the process that was asked.
+//! Executes one client request inside the process that received it.
 
 use super::{Ask, Told};
 use crate::farm::FIRST_PASSWORD;
@@ -116,7 +116,7 @@ fn create(node: NodeId, address: &str) -> Command {
     Command::NodeCreate(Box::new(record))
 }
 
-/// Waits until this conductor knows what was committed before now.
+/// Waits until this conductor has applied all entries that were committed before now.
 async fn barrier(conductor: &Conductor) -> Result<(), ProposeError> {
     if conductor.plant == Plant::StaleReads {
         return Ok(());

@@ -11,10 +11,10 @@ use std::sync::mpsc;
 const LIMIT_MS: u64 = 10_000;
 
 impl World {
-    /// Takes a backup at some conductor.
+    /// Takes a backup at any running conductor.
     ///
     /// # Errors
-    /// Why there is none.
+    /// No conductor runs, or the backup has failed or timed out.
     pub fn backup(&mut self) -> Result<Vec<u8>, String> {
         let (process, cluster) = self.somebody().ok_or("nobody runs")?;
         let (sender, receiver) = mpsc::channel();

@@ -1,4 +1,5 @@
-//! Time and chance of one simulated process: tokio's paused clock, and a stream of the world's random numbers.
+//! The clock and randomness of one simulated process: tokio's paused clock, and a stream of the
+//! world's random numbers.
 
 use crate::rng::Rng;
 use baton_model::env::{Clock, Entropy, Env, Mono};
@@ -6,7 +7,8 @@ use baton_model::ids::WallMs;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::time::Instant;
 
-/// The wall clock when a world begins: 2026-01-01, which labels records and decides nothing.
+/// The wall clock when a world begins: 2026-01-01. It appears in timestamps of records and affects
+/// no decision.
 const EPOCH_MS: u64 = 1_767_225_600_000;
 
 /// The clocks of one boot of one host.
@@ -33,8 +35,8 @@ impl Entropy for SimEntropy {
     }
 }
 
-/// The environment of a process that starts now, `now_ms` after the world began. Its wall clock is `skew_ms` ahead. Must be
-/// called within the process's runtime, whose clock it reads.
+/// The environment of a process that starts now, `now_ms` after the world began. Its wall clock is
+/// `skew_ms` ahead. Must be called within the process's runtime, whose clock it reads.
 #[must_use]
 pub fn env(now_ms: u64, skew_ms: u64, chance: Rng) -> Env {
     Env {

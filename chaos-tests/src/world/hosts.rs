@@ -1,4 +1,5 @@
-//! What happens to hosts: their processes start, end and stop, their power and their disks go.
+//! Operations on hosts: starting, killing and pausing their processes, and cutting their power or
+//! replacing their disks.
 
 use super::net::Host;
 use super::process::Process;
@@ -29,7 +30,7 @@ impl World {
         self.processes.insert(host, process);
     }
 
-    /// `kill -9`: the process is gone, its system lives on, and with it what it had written.
+    /// `kill -9`: ends the process. The operating system keeps running, so unsynced writes survive.
     pub fn kill(&mut self, host: Host) {
         if self.processes.contains_key(&host) {
             self.around.net.kill(host, true);
@@ -37,7 +38,8 @@ impl World {
         }
     }
 
-    /// The host loses its power: nobody is told, and of what was not synced only the `kept` oldest writes survive.
+    /// Cuts the power of a host. Its peers get no reset, and only the `kept` oldest unsynced writes
+    /// survive.
     pub fn cut_power(&mut self, host: Host, kept: usize) {
         if self.processes.contains_key(&host) {
             self.around.net.kill(host, false);
@@ -49,8 +51,8 @@ impl World {
         }
     }
 
-    /// The host gets a new, empty disk; its process has ended. Not while another one is being rebuilt: what only lost disks
-    /// knew is lost.
+    /// Gives a host whose process has ended a new, empty disk. Do not call this while another host
+    /// is being rebuilt: data that was only on the lost disks would be lost.
     pub fn lose_disk(&mut self, host: Host) {
         if let Some(state) = self.hosts.get_mut(&host) {
             state.disk = MemDisk::default();
@@ -60,7 +62,8 @@ impl World {
         }
     }
 
-    /// Whether every host votes and knows everything, so that a disk may be lost without losing a majority's memory.
+    /// Whether every host is a voter and has applied all entries, so that losing a disk loses no
+    /// committed data.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         let conductors = self.conductors();

@@ -1,5 +1,6 @@
-//! Watches that no lease outlives its session: from the entry that ends a session on, its holder must not believe that it
-//! may act. Machines refuse a late command all the same, so without this nobody would notice.
+//! Checks that no lease outlives its session: once the entry that ends a session is committed, the
+//! session's lease must have expired. Machines refuse a late command anyway, so no other check
+//! would detect this.
 
 use super::net::Host;
 use super::process::Process;
@@ -16,18 +17,18 @@ pub struct Overstayed {
     pub at: u64,
     /// Where the holder runs.
     pub host: Host,
-    /// What was left of the lease then.
+    /// The remaining time of the lease at that moment.
     pub left: Duration,
 }
 
-/// See the module.
+/// Collects the leases that have outlived their sessions.
 #[derive(Default)]
 pub struct Leases {
     overstayed: BTreeMap<Session, Overstayed>,
 }
 
 impl Leases {
-    /// Looks at every process that runs.
+    /// Checks the lease of every running process.
     pub(super) fn look<'a>(
         &mut self,
         at: u64,

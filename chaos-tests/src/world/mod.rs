@@ -1,8 +1,10 @@
-//! The world: hosts with conductors, the network between them, machines, clients and a nemesis, all on one clock.
+//! The world: hosts with conductors, the network between them, machines, clients and a nemesis, all
+//! on one clock.
 //!
-//! Time goes on in ticks of a millisecond. In each tick the network and the farm deliver what is due, the nemesis and the
-//! clients do what they have in mind, and then every running process lives through its millisecond, one after another on
-//! this one thread. Nothing else moves, so a seed decides everything.
+//! Time advances in ticks of a millisecond. In each tick the network and the farm deliver the
+//! packets that are due, the nemesis and the clients act, and then every running process executes
+//! for one millisecond, one after another on the same thread. Nothing else runs, so the seed
+//! determines everything.
 
 mod backup;
 pub mod clock;
@@ -32,16 +34,16 @@ use net::{Host, Net};
 use process::{Conductor, Process, Surroundings};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Of a lying disk's syncs, one in so many is real.
+/// With `Plant::AckBeforeSync`, only one in this many syncs of a disk is real.
 const HONEST_SYNC_ONE_IN: u64 = 40;
 
-/// How often operators look whether the drains are as they want them.
+/// The interval at which operators check that the wanted hosts are drained.
 const OPERATORS_LOOK_MS: u64 = 250;
 
-/// How long a service manager waits before it starts a conductor again that ended by itself.
+/// How long the service manager waits before it restarts a conductor that has exited.
 const RESTART_MS: u64 = 500;
 
-/// A host: what outlives its processes.
+/// The state of a host that outlives its processes.
 struct HostState {
     disk: MemDisk,
     boots: u64,
@@ -49,7 +51,7 @@ struct HostState {
     paused_since: Option<u64>,
 }
 
-/// See the module.
+/// The complete state of one simulation run.
 pub struct World {
     now: u64,
     chance: Rng,
@@ -60,11 +62,11 @@ pub struct World {
     pub workload: Workload,
     /// The users of the machines that run flows.
     pub users: Users,
-    /// The trouble.
+    /// The fault injector.
     pub nemesis: Nemesis,
     /// Whether clients send requests.
     pub clients_work: bool,
-    /// The hosts that operators want drained. They order it until it is so.
+    /// The hosts that operators want drained. The operators retry until the drain is committed.
     pub to_be_drained: BTreeSet<Host>,
     operators: Rng,
     /// When the service manager of a host starts its conductor again.
@@ -141,7 +143,7 @@ impl World {
         self.now
     }
 
-    /// What happened.
+    /// Returns the trace of the run.
     #[must_use]
     pub const fn trace(&self) -> &Trace {
         &self.around.trace
@@ -171,7 +173,7 @@ impl World {
         &self.around.nova
     }
 
-    /// What was committed.
+    /// Returns the oracle, which has the history of all commits.
     #[must_use]
     pub const fn oracle(&self) -> &Oracle {
         &self.around.oracle
@@ -198,7 +200,7 @@ impl World {
             .collect()
     }
 
-    /// The host that most conductors take for the leader.
+    /// Returns the host that most conductors consider the leader.
     #[must_use]
     pub fn leader(&self) -> Option<Host> {
         let mut votes = BTreeMap::<ConductorId, u32>::new();
@@ -211,7 +213,7 @@ impl World {
         most.and_then(|(leader, _)| self.oracle().host_of(leader))
     }
 
-    /// One millisecond of everything.
+    /// Advances the whole world by one millisecond.
     pub fn tick(&mut self) {
         self.now += 1;
         self.around.trace.set_now(self.now);
@@ -265,13 +267,14 @@ impl World {
                 .note(format_args!("conductor {host} ends by itself"));
             if self.processes.get(&host).is_some_and(Process::was_expelled) {
                 self.kill(host);
-                // As the message tells the operator: it joins anew, with an empty directory.
+                // Follow the error message's advice to the operator: rejoin with an empty
+                // directory.
                 self.lose_disk(host);
                 self.restarts.insert(host, self.now + RESTART_MS);
                 continue;
             }
             self.kill(host);
-            // What a failed sync left behind may be gone.
+            // Writes that a failed sync left unsynced may be lost.
             let unsynced = self.unsynced(host);
             if let Some(state) = self.hosts.get(&host) {
                 state.disk.cut_power(unsynced / 2);
@@ -291,7 +294,8 @@ impl World {
         }
     }
 
-    /// Lets time pass until `done` holds, at most `limit_ms`; whether it does. Looks every `every_ms`.
+    /// Runs the world until `done` holds, for at most `limit_ms`, and checks every `every_ms`.
+    /// Returns whether `done` holds.
     pub fn wait(
         &mut self,
         limit_ms: u64,

@@ -1,4 +1,4 @@
-//! What operators want and order, from any conductor.
+//! Actions of the simulated operators, each sent to a random conductor.
 
 use super::World;
 use super::net::Host;
@@ -8,7 +8,7 @@ use baton_model::command::{Command, DrainOrder};
 use baton_model::port::cluster::Members;
 
 impl World {
-    /// Operators order what is not as they want it, from any conductor, as often as it takes.
+    /// Proposes a drain or an undrain for each host whose state differs from `to_be_drained`.
     pub(super) fn operate(&mut self) {
         let processes: Vec<(&Process, Conductor)> = self
             .processes
@@ -30,16 +30,16 @@ impl World {
                     host: name,
                     drained,
                 };
-                // Without an answer it is ordered again, by whoever looks next.
+                // If the proposal fails, the next call proposes it again.
                 drop(cluster.propose(Command::DrainOrder(order)).await);
             });
         }
     }
 
-    /// An operator tells some conductor to move the leadership to the one of this host.
+    /// Requests a transfer of leadership to the conductor of this host.
     ///
     /// # Errors
-    /// Why that makes no sense now.
+    /// The target conductor does not run.
     pub fn move_leader(&mut self, to: Host) -> Result<(), &'static str> {
         let to = self
             .conductors()
@@ -49,16 +49,16 @@ impl World {
             .conductor();
         let (process, cluster) = self.somebody().ok_or("nobody runs")?;
         process.spawn(async move {
-            // It may fail for many reasons; operators see and shrug.
+            // The transfer may fail for many harmless reasons.
             drop(cluster.transfer_leader(to).await);
         });
         Ok(())
     }
 
-    /// An operator has the conductor of this host removed by another one.
+    /// Has another conductor remove the conductor of this host by force.
     ///
     /// # Errors
-    /// Why that makes no sense now.
+    /// The conductor does not run, or no other conductor runs.
     pub fn remove_member(&mut self, host: Host) -> Result<(), &'static str> {
         let gone = self
             .conductors()
@@ -78,7 +78,7 @@ impl World {
         Ok(())
     }
 
-    /// A conductor that operators may ask.
+    /// Picks a random conductor that has started.
     pub(super) fn somebody(&mut self) -> Option<(&Process, Cluster)> {
         let all: Vec<(&Process, Conductor)> = self
             .processes

@@ -10,16 +10,18 @@ use baton_model::ids::ConductorId;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a proposal or a read barrier is tried, as in production.
+/// The timeout of a proposal or a read barrier, as in production.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long a newcomer asks to be admitted.
+/// How long a new member retries joining.
 const ENTRY_PATIENCE: Duration = Duration::from_secs(8);
 
-/// No learner ever waits for a vote here, so nobody loses one for being away.
+/// Has no effect here: a lost voter is replaced only by a waiting learner, and the simulation has
+/// none.
 const VOTER_LOST_AFTER: Duration = Duration::from_secs(30);
 
-/// All hosts are founders, as their configuration says for good: also of one that comes back with an empty disk.
+/// Returns the cluster options of `host`. Every host is always configured as an initial member,
+/// even one that comes back with an empty disk.
 pub(super) fn options(net: &Net, hosts: &[Host], host: Host, name: &str, disk: MemDisk) -> Options {
     let addresses = hosts
         .iter()

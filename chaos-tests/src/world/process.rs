@@ -1,7 +1,9 @@
-//! One conductor process: the production conductor on simulated ports, on a runtime of its own with paused time.
+//! One conductor process: the production conductor on simulated ports, on a runtime of its own with
+//! paused time.
 //!
-//! A runtime for each process is what makes `kill -9` and `SIGSTOP` real: dropping it ends every task at whatever
-//! await it stands, and not driving it stops every task between two polls while the clock of the others goes on.
+//! A separate runtime per process makes `kill -9` and `SIGSTOP` realistic. Dropping the runtime
+//! ends every task at its current await. Not driving it stops every task between two polls while
+//! time passes for the other processes.
 
 use super::clock;
 use super::net::{Host, Net};
@@ -35,7 +37,7 @@ use tokio::task::LocalSet;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// What every process of a world shares.
+/// The parts of a world that all its processes share.
 #[derive(Clone)]
 pub struct Surroundings {
     /// The network.
@@ -48,9 +50,9 @@ pub struct Surroundings {
     pub fast_track: bool,
     /// The compute service.
     pub nova: Nova,
-    /// Who watches what is committed.
+    /// The history of all commits.
     pub oracle: Oracle,
-    /// What happened.
+    /// The trace of the run.
     pub trace: Trace,
     /// The bug that was planted, if any.
     pub plant: Plant,
@@ -58,14 +60,14 @@ pub struct Surroundings {
     pub hosts: Vec<Host>,
 }
 
-/// A conductor that runs, as its users see it.
+/// The handles of a running conductor, for the simulated clients and the checks.
 #[derive(Clone)]
 pub struct Conductor {
     /// Its cluster member.
     pub cluster: Cluster,
-    /// The replicated state as it knows it.
+    /// Its copy of the replicated state.
     pub state: StateView,
-    /// Its actors, and all that they serve.
+    /// Its actors, which handle requests for nodes.
     pub actors: baton_actors::Conductor,
     /// The bug that was planted, if any.
     pub plant: Plant,
@@ -79,14 +81,14 @@ pub const fn instance_of(node: NodeId) -> Uuid {
 
 type Started = Arc<Mutex<Option<Conductor>>>;
 
-/// A process, from its start to its end.
+/// One simulated conductor process.
 pub struct Process {
     runtime: Runtime,
     local: Option<LocalSet>,
     started: Started,
     failed: Arc<AtomicBool>,
     begin: Instant,
-    /// How much of its own time the process has lived through.
+    /// How far the process's own clock has advanced.
     lived_ms: u64,
 }
 
@@ -139,14 +141,14 @@ impl Process {
             .clone()
     }
 
-    /// Whether it has to end: it could not start, or its store has failed.
+    /// Whether the process has to exit: it could not start, or its store has failed.
     #[must_use]
     pub fn has_failed(&self) -> bool {
         let fatal = |conductor: Conductor| conductor.cluster.fatal().borrow().is_some();
         self.failed.load(Ordering::Relaxed) || self.conductor().is_some_and(fatal)
     }
 
-    /// Whether the cluster does not take it for a member.
+    /// Whether the process has failed because the cluster no longer counts it as a member.
     #[must_use]
     pub fn was_expelled(&self) -> bool {
         let fatal = self
@@ -171,7 +173,7 @@ impl Process {
         }
     }
 
-    /// Lets the process live for `span_ms` of its own time.
+    /// Runs the process for `span_ms` of its own time.
     pub fn live(&mut self, span_ms: u64) {
         self.lived_ms += span_ms;
         let until = self.begin + Duration::from_millis(self.lived_ms);
@@ -181,7 +183,7 @@ impl Process {
         }
     }
 
-    /// The process was stopped for `span_ms`: its clock has gone on, and it has noticed nothing.
+    /// Advances the process's clock by `span_ms` in one jump, as after a pause.
     pub fn skip(&mut self, span_ms: u64) {
         self.lived_ms += span_ms;
         if let Some(local) = &self.local {
@@ -192,7 +194,7 @@ impl Process {
 }
 
 impl Drop for Process {
-    /// Everything ends where it stands.
+    /// Drops every task at its current await.
     fn drop(&mut self) {
         let _entered = self.runtime.enter();
         drop(
@@ -205,7 +207,7 @@ impl Drop for Process {
     }
 }
 
-/// The last check of the lease, which also tells the farm's ledger under which tenure a command leaves.
+/// Wraps the last lease check, and passes the epoch of each command on to the farm's ledger.
 struct Watched {
     lease: Arc<Lease>,
     port: Arc<FarmPort>,

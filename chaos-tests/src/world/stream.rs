@@ -1,4 +1,5 @@
-//! One end of a simulated connection, and the transport by which a process opens and awaits them.
+//! One end of a simulated connection, and the transport with which a process opens and accepts
+//! connections.
 
 use super::net::{Connecting, Host, Net};
 use baton_cluster::peer::transport::{BoxStream, Listener, Transport};

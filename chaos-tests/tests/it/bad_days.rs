@@ -34,7 +34,8 @@ fn a_restore_gives_no_running_machine_away() {
     survives(BadDay::Restore);
 }
 
-/// These decisions are made for each node alone, so a dozen machines show as much as forty.
+/// Runs a bad day with a dozen machines. These decisions are made for each node separately, so
+/// forty would test nothing more.
 fn a_dozen_survive(day: BadDay) {
     let report = assert_clean(Plan {
         machines: 12,

@@ -1,8 +1,10 @@
-//! The black box as every test run sees it: one round that only switches machines, and a short one
-//! with provisioning flows, both with fixed seeds. At night also longer ones, and a fresh seed.
+//! Black box rounds for the test suite. Every run has rounds that only switch machines and a short
+//! one with provisioning flows, all with fixed seeds. The nightly run adds longer ones and a fresh
+//! seed.
 //!
-//! It tries the `baton` that lies beside the harness. A test run of the workspace has just built it; who tests this package
-//! alone builds it first. To build it here would take longer than the test.
+//! The tests use the `baton` binary beside the harness. A test run of the workspace has just built
+//! it; to test this package alone, build it first. Building it here would take longer than the
+//! test.
 
 use baton_chaos_tests::blackbox::SKIPPED;
 use serde_json::Value;
@@ -15,7 +17,8 @@ const POWER: &[&str] = &["--trouble-s", "30", "--flow-machines", "0"];
 /// A round in which each flow runs several times, which takes two to four minutes.
 const LONG: &[&str] = &["--trouble-s", "120"];
 
-/// Plays a round, which must break nothing. Its summary, unless this machine does not allow it.
+/// Runs a round, which must have no violations. Returns its summary, or `None` if this host cannot
+/// run the black box.
 fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
     let out = format!("{}/blackbox-{name}", env!("CARGO_TARGET_TMPDIR"));
     let harness = Path::new(env!("CARGO_BIN_EXE_baton-chaos"));
@@ -31,7 +34,7 @@ fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
         .expect("the harness runs");
     let said = String::from_utf8_lossy(&output.stdout);
     eprintln!("{said}{}", String::from_utf8_lossy(&output.stderr));
-    // A user without the rights for namespaces may test the rest; CI has them.
+    // A user without the rights for namespaces may skip this test; CI must not.
     let is_skipped = output.status.code() == Some(SKIPPED.into());
     let may_skip = std::env::vars_os().all(|(name, _)| name != "CI");
     assert!(

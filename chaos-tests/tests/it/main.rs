@@ -1,4 +1,5 @@
-//! The simulation as every test run sees it: a handful of seeds, their determinism, and bugs that it must notice.
+//! Tests of the simulation for every test run: a few seeds, their determinism, and planted bugs
+//! that it must detect.
 
 mod bad_days;
 mod blackbox;

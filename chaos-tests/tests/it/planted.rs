@@ -1,10 +1,12 @@
-//! The harness notices bugs: each one that is planted is caught by some seed, and by the invariant that is there for it.
+//! The harness detects bugs: some seed catches each planted bug, through the invariant that is
+//! meant for it.
 
 use baton_chaos_tests::plant::Plant;
 use baton_chaos_tests::scenario::{Plan, run};
 use baton_chaos_tests::world::nemesis::Temper;
 
-/// Seeds to try. A bug that hides from so many would hide from everybody who runs a few.
+/// The number of seeds to try. If that many miss a bug, a normal run with a few seeds would miss it
+/// too.
 const SEEDS_MAX: u64 = 60;
 
 fn first_catch(plan: impl Fn(u64) -> Plan, by: &[&str]) -> Option<Plan> {
@@ -46,7 +48,8 @@ fn disks_that_acknowledge_before_they_sync_are_caught() {
     assert_eq!(honest.violations, [], "seed {}", caught.seed);
 }
 
-/// The plant is caught by one of these invariants, and the same run without it is clean.
+/// Asserts that one of these invariants catches the planted bug, and that the same run without the
+/// bug is clean.
 fn assert_caught(plant: Plant, by: &[&str]) {
     let plan = |seed| Plan {
         plant,
@@ -95,7 +98,8 @@ fn events_that_two_send_are_caught() {
     assert_caught(Plant::TwoNotifiers, &["told"]);
 }
 
-/// The plant is caught by this invariant of flows, and the same run without it is clean.
+/// Asserts that this invariant of flows catches the planted bug, and that the same run without the
+/// bug is clean.
 fn assert_caught_in_flows(plant: Plant, invariant: &str) {
     // Many flows in a short run: the cost of a run is mostly its length.
     let plan = |seed, plant| Plan {

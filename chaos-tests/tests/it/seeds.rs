@@ -1,4 +1,4 @@
-//! Seeds that must be clean, drawn once and for all.
+//! Fixed seeds that must run without violations.
 
 use baton_chaos_tests::flows::Kind;
 use baton_chaos_tests::scenario::{Plan, Report, run};

@@ -1,4 +1,5 @@
-//! Firmware and RAID outside of plain cleaning: relatives, foreign disks, deployment, service, baselines.
+//! Firmware and RAID outside of plain cleaning: relatives, foreign disks, deployment, service,
+//! baselines.
 
 use super::{Machine, update};
 use crate::deploy::{self, reaches};

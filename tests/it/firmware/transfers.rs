@@ -1,9 +1,10 @@
-//! Conductors that die while the file is on its way to the BMC.
+//! Conductors that die while the firmware file is being transferred to the BMC.
 
 use super::{Machine, update};
 use crate::support::Dev;
 
-/// The conductor is killed when the timeline has `words`. The update succeeds, and the BMC has had so many tasks.
+/// Kills the conductor when the timeline contains `trigger`. Asserts that the update succeeds, and
+/// that the BMC's task number `tasks` completes.
 fn survives(vendor: &str, words: &str, tasks: u8) {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);

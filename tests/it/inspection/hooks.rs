@@ -1,4 +1,5 @@
-//! Ironic's own hooks and baton make the same of the same `ironic.conf` and the same reports.
+//! Ironic's own hooks and baton produce the same results from the same `ironic.conf` and the same
+//! reports.
 
 use baton_config::{Config, Environment, from_ironic};
 use baton_model::ids::{NodeId, WallMs};
@@ -21,12 +22,12 @@ pci_device_alias = {"vendor_id": "8086", "product_id": "1572", "name": "x710"}
 physical_network_cidr_map = 192.0.2.0/24:front,2001:db8::/64:back
 "#;
 
-/// What ironic-python-agent has sent from a virtual machine, without its logs.
+/// A report that ironic-python-agent has sent from a virtual machine, without its logs.
 fn recorded() -> Value {
     serde_json::from_str(include_str!("report.json")).unwrap()
 }
 
-/// The same with more hardware and more collectors.
+/// The recorded report, extended with more hardware and more collectors.
 fn server() -> Value {
     let mut report = recorded();
     let inventory = &mut report["inventory"];
@@ -68,7 +69,7 @@ fn object(kind: Kind, body: &Value) -> Arc<Object> {
     Arc::new(object)
 }
 
-/// What `hooks.py` prints, from baton.
+/// Returns baton's result for a case, in the format that `hooks.py` prints.
 fn inspect(case: &Value) -> Value {
     let converted = from_ironic(&[case["config"].as_str().unwrap().into()]).unwrap();
     assert_eq!(converted.left, 0, "{}", converted.toml);
@@ -110,7 +111,8 @@ fn inspect(case: &Value) -> Value {
     json!({"properties": found.properties, "plugin_data": found.inventory.to_map()["plugin_data"], "ports": ports})
 }
 
-/// Without the order of capabilities, baton's `vendor`, and Ironic's second copy of `local_gb`.
+/// Removes expected differences: the order of capabilities, baton's `vendor`, and Ironic's second
+/// copy of `local_gb`.
 fn comparable(mut result: Value) -> Value {
     if let Some(all) = result["properties"]["capabilities"].as_str() {
         let mut all: Vec<_> = all.split(',').collect();

@@ -36,7 +36,7 @@ fn redfish(node: &Value, path: &str) -> Value {
     serde_json::from_slice(&output.expect("curl is installed").stdout).unwrap_or_default()
 }
 
-/// The BMC has the file of its first task, and writes it.
+/// Whether the BMC has received the file of its first task and is writing it.
 fn is_writing(node: &Value) -> bool {
     let task = redfish(node, "TaskService/Tasks/1");
     task["TaskState"] == "Running" && task["Messages"][0]["Message"] == "The task has started."
@@ -116,8 +116,9 @@ impl Work {
 #[test]
 fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
     let (old, new) = (released(LAST_RELEASE), Path::new(BATON));
-    // In the second step the old version takes over what the new one began. In the last step the
-    // new version takes over from the old one, and the feature level rises while the work goes on.
+    // In the second restart the old version takes over work that the new one began. In the last
+    // restart the new version takes over from the old one, and the feature level rises while the
+    // work continues.
     let steps = [(1, new), (1, &*old), (1, new), (2, new), (3, new)];
     let machines = 2 * u32::try_from(steps.len()).expect("few");
     let data = tempfile::tempdir().expect("a directory");

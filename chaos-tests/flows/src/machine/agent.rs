@@ -1,7 +1,7 @@
-//! The deploy agent, as the node core sees it through `AgentCall`.
+//! The fake deploy agent, as the node core sees it through `AgentCall`.
 //!
-//! Like ironic-python-agent, it knows only the steps of its present boot, takes commands only with its
-//! token, and stops answering after a rescue or a lockdown.
+//! Like ironic-python-agent, the agent keeps only the steps of its current boot, accepts commands
+//! only with its token, and stops responding after a rescue or a lockdown.
 
 use super::{Event, Machine};
 use baton_model::env::Mono;
@@ -115,14 +115,14 @@ impl Machine {
         Ok(Answer::Done)
     }
 
-    /// The next heartbeat of its agent is due now.
+    /// Makes the agent's next heartbeat due now.
     pub const fn hasten_heartbeat(&mut self) {
         if let Some(agent) = &mut self.agent {
             agent.next_heartbeat = self.now;
         }
     }
 
-    /// Whether an agent in it answers requests.
+    /// Whether an agent runs in the machine and responds to requests.
     #[must_use]
     pub fn agent_serves(&self) -> bool {
         self.agent.as_ref().is_some_and(|agent| agent.is_serving)

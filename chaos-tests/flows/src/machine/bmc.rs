@@ -12,10 +12,11 @@ use serde_json::{Map, json};
 const NAME: &str = "fake";
 
 impl Machine {
-    /// Answers a call. `session` is the one that the caller has open; a read opens one if it has none.
+    /// Handles a BMC call. `session` is the caller's open BMC session; a power read opens a session
+    /// if there is none.
     ///
     /// # Errors
-    /// The BMC refuses it.
+    /// The BMC refuses the call.
     pub fn call_bmc(&mut self, session: &mut Option<u32>, call: &Call) -> Result<Answer, BmcError> {
         let (bmc, operation) = (NAME.into(), call.operation());
         Ok(match call {
@@ -56,7 +57,7 @@ impl Machine {
         })
     }
 
-    /// Refuses a call for good, as a BMC that lacks a licence or a privilege does.
+    /// Refuses a call permanently, like a BMC that lacks a licence or a privilege.
     pub fn decline(&mut self, call: &Call) -> BmcError {
         if let Call::Send {
             command: BmcCommand::EjectMedia(_),

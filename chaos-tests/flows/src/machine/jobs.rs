@@ -1,7 +1,7 @@
 //! The jobs of the BMC: firmware and RAID volumes.
 //!
-//! A job writes for a while after the BMC has accepted it. New BIOS firmware shows at the next start.
-//! A controller that stages its jobs, as Dell's do, begins them at the next start.
+//! A job writes for a while after the BMC has accepted it. New BIOS firmware takes effect at the
+//! next boot. A controller that stages its jobs, as Dell's do, begins them at the next boot.
 
 use super::Machine;
 use baton_model::env::Mono;
@@ -64,7 +64,8 @@ impl Jobs {
         }
     }
 
-    /// Takes a job. Its description is the same if the job is sent again.
+    /// Accepts a job. Returns a description, which is the same if the job is sent again, and the
+    /// receipt.
     pub(super) fn accept(&mut self, job: &Job, now: Mono) -> (String, Receipt) {
         let description = match job {
             Job::Flash { address, .. } => format!("flash {}", file_name(address)),
@@ -102,7 +103,8 @@ impl Jobs {
         }
     }
 
-    /// A controller has no power while its machine is off.
+    /// Returns the RAID controller, or nothing while the machine is off and the controller has no
+    /// power.
     pub(super) fn controllers(&self, is_on: bool) -> Vec<Controller> {
         Vec::from_iter(is_on.then(|| self.controller.clone()))
     }
@@ -172,12 +174,12 @@ impl Machine {
         self.jobs.next_event().is_some()
     }
 
-    /// RAID jobs wait for the next start from now on.
+    /// Makes later RAID jobs wait for the next boot.
     pub const fn stage_raid_jobs(&mut self) {
         self.jobs.stages_raid = true;
     }
 
-    /// An operator deletes the jobs that have not begun.
+    /// Deletes the jobs that have not begun, as an operator would.
     pub fn cancel_staged_jobs(&mut self) {
         for (_, stage) in &mut self.jobs.tasks {
             if *stage == Stage::AtNextStart {

@@ -1,7 +1,8 @@
-//! A machine with its BMC, its deploy agent, its switch port and its storage.
+//! A fake machine with its BMC, its deploy agent, its switch port and its storage.
 //!
-//! It has no clock: the caller passes the time to [`Machine::advance`]. It refuses what a real machine
-//! refuses, and otherwise does what it is told, however harmful. The journal shows the harm.
+//! The machine has no clock: the caller passes the time to [`Machine::advance`]. It refuses the
+//! commands that a real machine refuses, and executes all others, however harmful. The journal
+//! records the harm.
 
 mod agent;
 mod bmc;
@@ -21,7 +22,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long a machine takes.
+/// The durations of a machine's activities.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Durations {
     /// From power-on until the firmware loads a system.
@@ -34,14 +35,14 @@ pub struct Durations {
     pub job: Duration,
 }
 
-/// What has happened to a machine.
+/// An entry of a machine's journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
     /// Its power has changed.
     Power {
-        /// How.
+        /// The kind of change.
         edge: Edge,
-        /// By a command of a conductor, and not by hand.
+        /// True if a conductor commanded the change, false if a person switched the machine.
         is_commanded: bool,
         /// A firmware or RAID job was writing.
         in_job: bool,
@@ -52,7 +53,7 @@ pub enum Event {
     Step(String),
     /// The BMC has refused to eject the medium.
     EjectRefused,
-    /// A request of a former conductor has changed networks or volumes.
+    /// A delayed request of a previous conductor has changed networks or volumes.
     LateRequest,
 }
 
@@ -67,7 +68,7 @@ pub enum Edge {
     Reset,
 }
 
-/// What a machine runs, or will run after its self-test.
+/// The system that a machine runs, or will run after its self-test.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum System {
     /// It is off, or has found nothing to boot.
@@ -80,7 +81,7 @@ pub enum System {
     Ramdisk,
 }
 
-/// See the module.
+/// The state of one fake machine, with a journal of its events.
 #[derive(Clone, Debug)]
 pub struct Machine {
     durations: Durations,
@@ -94,7 +95,7 @@ pub struct Machine {
     medium: Option<Box<str>>,
     http_boot: Option<Box<str>>,
     bios: Map<String, Value>,
-    /// The settings from the next start on.
+    /// The BIOS settings that take effect at the next boot.
     next_bios: Option<Map<String, Value>>,
     sessions: BTreeSet<u32>,
     last_session: u32,
@@ -102,13 +103,13 @@ pub struct Machine {
     connections: Connections,
     /// The step that the agent fails at, once.
     failing_step: Option<String>,
-    /// So many boots of a ramdisk hang.
+    /// The number of upcoming ramdisk boots that hang.
     hanging_boots: u32,
     journal: Vec<(Mono, Event)>,
 }
 
 impl Machine {
-    /// The machine that a node describes: with a running instance if it is deployed.
+    /// Creates the machine that a node describes, with a running instance if the node is deployed.
     #[must_use]
     pub fn new(node: &NodeRecord, is_on: bool, durations: Durations) -> Self {
         Self {
@@ -133,22 +134,22 @@ impl Machine {
         }
     }
 
-    /// The deploy agent fails at this step, once.
+    /// Makes the deploy agent fail once at this step.
     pub fn fail_at(&mut self, step: &str) {
         self.failing_step = Some(step.to_owned());
     }
 
-    /// The next boots of a ramdisk bring no agent.
+    /// Makes the next `count` boots of a ramdisk hang, so that no agent starts.
     pub const fn hang_boots(&mut self, count: u32) {
         self.hanging_boots = count;
     }
 
-    /// A tenant has put a medium into its virtual drive.
+    /// Puts a medium into the virtual drive, as a tenant would.
     pub fn insert_medium(&mut self, url: &str) {
         self.medium = Some(url.into());
     }
 
-    /// Everything that has happened to it, the oldest first.
+    /// Returns all events of the machine, the oldest first.
     #[must_use]
     pub fn journal(&self) -> &[(Mono, Event)] {
         &self.journal
@@ -160,7 +161,7 @@ impl Machine {
         self.is_on
     }
 
-    /// The address of what is in its virtual drive.
+    /// Returns the URL of the medium in the virtual drive.
     #[must_use]
     pub fn medium(&self) -> Option<&str> {
         self.medium.as_deref()
@@ -172,14 +173,15 @@ impl Machine {
         &self.connections
     }
 
-    /// What it runs, or will run after its self-test. `node` is what conductors serve files from.
+    /// Returns the system that the machine runs, or will run after its self-test. Conductors serve
+    /// boot files according to `node`.
     #[must_use]
     pub fn system(&self, node: &NodeRecord) -> System {
         self.self_test
             .map_or(self.system, |(_, device)| self.load(device, node))
     }
 
-    /// Somebody switches it off at the rack.
+    /// Switches the machine off, as a person at the rack would.
     pub fn switch_off_by_hand(&mut self) {
         self.switch(Edge::Off, false);
     }
@@ -244,7 +246,7 @@ impl Machine {
         }
     }
 
-    /// What a device holds. The firmware falls back to the disk.
+    /// Returns the system that boots from a device. The firmware falls back to the disk.
     fn load(&self, device: BootDevice, node: &NodeRecord) -> System {
         let is_network = device == BootDevice::Pxe;
         // Conductors serve a ramdisk over the network only until its agent has called.
@@ -260,7 +262,8 @@ impl Machine {
         }
     }
 
-    /// An ISO image has the token of its own boot. Over the network the agent looks the token up.
+    /// Starts the agent if it can get a valid token. An ISO image contains the token of the boot it
+    /// was built for; after a network boot, the agent looks the token up.
     fn start_agent(&mut self, device: BootDevice, node: &NodeRecord) {
         if self.hanging_boots > 0 {
             self.hanging_boots -= 1;

@@ -1,5 +1,5 @@
-//! The networks and volumes of a machine, as Neutron and Cinder have them. A tenant is known by the
-//! UUID of its instance.
+//! The networks and volumes of a machine, as Neutron and Cinder store them. A tenant is identified
+//! by the UUID of its instance.
 
 use super::{Event, Machine};
 use baton_model::machine::Network;
@@ -9,10 +9,10 @@ use baton_model::node::record::NodeRecord;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// See the module.
+/// The networks and volumes that a machine is connected to.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Connections {
-    /// It has a port in the network of the deploy agent.
+    /// Whether the machine has a port in the network of the deploy agent.
     pub ramdisk: bool,
     /// The tenants whose ports are bound to it.
     pub networks: BTreeSet<Uuid>,
@@ -21,7 +21,7 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Those of a node that is at rest without a ramdisk.
+    /// Returns the connections that a node should have in a stable state without a ramdisk.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Self {
         let mut connections = Self::default();
@@ -35,8 +35,8 @@ impl Connections {
         !self.volumes.is_empty()
     }
 
-    /// Removes what is not wanted, and then adds what is. Only a clean-up, or a machine that leaves
-    /// all networks, looks for ports that the record does not name.
+    /// Removes unwanted connections, and then adds the wanted ones. Ports that the record does not
+    /// name are removed only by a clean-up, or when the machine leaves all networks.
     pub(super) fn connect(&mut self, node: &NodeRecord, wanted: Network) {
         let why = match node.intent.as_ref().map(|intent| &intent.kind) {
             Some(IntentKind::Connect(why)) => Some(why),
@@ -67,8 +67,8 @@ impl Connections {
 }
 
 impl Machine {
-    /// The last request of a connect arrives from a conductor that has lost the node. `node` is the
-    /// record as that conductor knew it.
+    /// Applies the last request of an `AgentCall::Connect` that arrives after its conductor has
+    /// lost the node. `node` is that conductor's outdated record.
     pub fn connect_late(&mut self, node: &NodeRecord, wanted: Network) {
         self.record(Event::LateRequest);
         match wanted {

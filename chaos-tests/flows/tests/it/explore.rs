@@ -28,7 +28,8 @@ pub(crate) struct Report {
     pub(crate) findings: Vec<Finding>,
 }
 
-/// The states at rest from which the node of a scenario has been brought back already.
+/// The stable states from which the node of a scenario has already been brought back to
+/// `available`.
 type Recovered = BTreeSet<String>;
 
 /// Runs to the end after a fault, and checks the promise. A node that has not reached the goal must
@@ -72,7 +73,8 @@ fn conclude(
     Ok(())
 }
 
-/// What makes a point the same as the one before it, such as another poll.
+/// Returns a key that is equal for equivalent points, such as repeated polls, so that only the
+/// first is explored.
 fn signature(world: &World, point: &Point) -> (String, u64, usize) {
     let what = match point {
         Point::Effect(Effect::Call { call, .. }) => format!("{call:?}"),
@@ -91,7 +93,7 @@ impl Report {
             return;
         }
         let mut seen = Vec::new();
-        // One finding shows that a planted bug is found.
+        // One finding is enough to show that a planted bug is detected.
         while let Some(point) = world
             .next_point()
             .filter(|_| bug.is_none() || self.findings.is_empty())
@@ -114,7 +116,8 @@ impl Report {
         self.points += seen.len();
     }
 
-    /// Whether all invariants hold in a run on a copy of the world. If not, it is repeated with a trace.
+    /// Runs a copy of the world to its end and returns whether all invariants hold. A failed run is
+    /// repeated with a trace.
     fn run(&mut self, scenario: &Scenario, world: &World, fault: Option<(Fault, &Point)>) -> bool {
         self.runs += 1;
         let mut run = |world: &mut World| {

@@ -18,29 +18,30 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long baton looks for the result of a job whose response is lost, and some more.
+/// Somewhat longer than baton polls for the result of a job whose response is lost.
 const JOB_LIMIT: Duration = Duration::from_secs(3 * 3600);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fault {
     /// The effect does not happen, and the core gets an error.
     Lost,
-    /// It happens, and the core gets an error.
+    /// The effect happens, but the core gets an error.
     NoReply,
-    /// The BMC or the agent refuses it for good.
+    /// The BMC or the agent refuses the call permanently.
     Refused,
     /// The conductor dies before the effect.
     KillBefore,
     /// The conductor dies after the effect, before its response.
     KillAfter,
-    /// The same, and the takeover is so slow that the machine has booted. Its agent sends a heartbeat
-    /// while the first command of the next conductor is on its way.
+    /// Like `KillAfter`, with a takeover so slow that the machine has booted. Its agent sends a
+    /// heartbeat while the first command of the next conductor is in flight.
     Outage,
-    /// The conductor is paused, and its call arrives so many seconds after the takeover.
+    /// The conductor is paused, and its call arrives this many seconds after the takeover.
     Late(u64),
     /// An administrator breaks the lock before the effect.
     BreakBefore,
-    /// The same after the effect, and the user at once tries to get the node back.
+    /// An administrator breaks the lock after the effect, and the user immediately tries to get the
+    /// node back to `available`.
     BreakAfter,
     Abort,
     Undeploy,
@@ -54,12 +55,12 @@ pub(crate) enum Fault {
     },
 }
 
-/// What has to become of the flow.
+/// The outcome that the manual promises for an interrupted flow.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Promise {
-    /// It ends as it does without an interruption.
+    /// The flow ends as it does without an interruption.
     Completes,
-    /// It comes to rest; if it fails, `last_error` says why.
+    /// The node reaches a stable state; if the flow fails, `last_error` has the reason.
     MayFail,
 }
 
@@ -85,7 +86,8 @@ impl Fault {
         Self::Maintenance { pauses: false },
     ];
 
-    /// Whether it can happen at this point, and differs from the same fault at a neighbouring one.
+    /// Whether this fault can happen at this point, and differs from the same fault at a
+    /// neighbouring point.
     pub(crate) fn applies(self, node: &NodeRecord, point: &Point) -> bool {
         let call = call_of(point);
         let is_proposal = matches!(point, Point::Effect(Effect::Propose { .. }));
@@ -119,7 +121,8 @@ impl Fault {
                 promise = match &call {
                     _ if self == Self::Refused => Promise::MayFail,
                     Some(call) => after_lost_response(call),
-                    // The conductor does not know what is in the log, and takes its own work over.
+                    // The outcome of the proposal is unknown, so the conductor resumes its own work
+                    // as in a takeover.
                     None => after_takeover(world.node()),
                 };
                 allow_for_job(world);
@@ -137,7 +140,7 @@ impl Fault {
                         call,
                         node,
                     });
-                    // The repair comes within as long as the request was late.
+                    // The repair takes at most as long as the request was delayed.
                     world.keep_busy(delay * 2);
                 }
                 promise = after_takeover(world.node());
@@ -146,7 +149,7 @@ impl Fault {
                     world.outage(Duration::from_secs(10));
                     world.heartbeat_races = true;
                     if world.node().provision_state.is_waiting() && !world.operator.is_done() {
-                        // The wait may be over before the user's next request can be taken.
+                        // The waiting state may end before the user's next request is accepted.
                         promise = Promise::MayFail;
                     }
                 }
@@ -170,7 +173,7 @@ impl Fault {
         Ok(promise)
     }
 
-    /// What a person does between an effect and its response.
+    /// Performs a person's action between an effect and its response.
     fn act(self, world: &mut World) -> Result<Promise, Violation> {
         let mut request = |request: NodeRequest| {
             world.operator.abandon_script();
@@ -265,7 +268,7 @@ fn running_step(node: &NodeRecord) -> Value {
     step.unwrap_or_default()
 }
 
-/// Whether a job is announced and its response is not stored.
+/// Whether the record has announced a job but has not stored its response.
 fn job_is_in_doubt(node: &NodeRecord) -> bool {
     let write = node
         .intent
@@ -282,7 +285,8 @@ fn allow_for_job(world: &mut World) {
     }
 }
 
-/// The manual's page on takeover: all work continues, except a reboot step and a job in doubt.
+/// Returns what the manual's page on takeover promises: all work continues, except a reboot step
+/// and a job with an unknown outcome.
 fn after_takeover(node: &NodeRecord) -> Promise {
     let step = running_step(node);
     let is_repeatable = step["step"] != "reboot" && step["step"] != "trigger_servicewait";
@@ -293,7 +297,8 @@ fn after_takeover(node: &NodeRecord) -> Promise {
     }
 }
 
-/// A call is retried, unless that could do it twice. After a rescue the agent answers no more.
+/// Returns the promise for a lost response: a call is retried, unless that could execute it twice.
+/// After a rescue the agent no longer responds.
 fn after_lost_response(call: &Call) -> Promise {
     match call {
         Call::Send { command, .. } if !command.is_repeatable() => Promise::MayFail,

@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// A request is retried after this time, which is longer than it waits for the lock.
+/// A request is retried after this time, which is longer than a request waits for the lock.
 const RETRY: Duration = Duration::from_secs(12);
 
 /// One line of a script: a request, sent when the node is in a state.
@@ -22,7 +22,7 @@ const RETRY: Duration = Duration::from_secs(12);
 pub(crate) struct Line {
     pub(crate) state: State,
     pub(crate) request: NodeRequest,
-    /// Not before the deploy agent has called.
+    /// Whether the request waits until the deploy agent has called.
     pub(crate) awaits_agent: bool,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Operator {
     pub(crate) maintenance_ends: Option<Mono>,
     /// Whether the operator also ends a maintenance that baton has set.
     pub(crate) ends_maintenance: bool,
-    /// Whether the script is replaced by the way to `available`.
+    /// Whether the operator ignores the script and brings the node to `available`.
     recovers: bool,
 }
 
@@ -66,7 +66,7 @@ impl Operator {
         (self.recovers, self.ends_maintenance) = (true, true);
     }
 
-    /// The conductor has failed, or has asked for a retry.
+    /// Cancels the retry delay, because the conductor has failed or has requested a retry.
     pub(crate) const fn retry_now(&mut self) {
         self.retry_at = None;
     }
@@ -115,7 +115,7 @@ const fn way_to_available(state: State) -> Option<Verb> {
 }
 
 impl World {
-    /// Lets the operator do what is due.
+    /// Performs the operator's actions that are due.
     pub(crate) fn operate(&mut self) {
         self.end_maintenance();
         let node = self.node().clone();
@@ -138,7 +138,8 @@ impl World {
         self.request(self.operator.request_id(), request);
     }
 
-    /// As the manual says, the operator looks at the tasks of the BMC before ending a maintenance.
+    /// Ends a maintenance when that is due. As the manual instructs, the operator first checks the
+    /// tasks of the BMC.
     fn end_maintenance(&mut self) {
         let (now, node) = (self.now, self.node().clone());
         if self.operator.ends_maintenance && node.maintenance {

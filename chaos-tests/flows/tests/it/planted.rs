@@ -16,7 +16,7 @@ use baton_model::node::steps::name_of;
 pub(crate) enum Bug {
     /// The step that erases disks counts as done, and is never sent.
     SkipErase,
-    /// The same for the step that writes the image.
+    /// The step that writes the image counts as done, and is never sent.
     SkipImage,
     KeepMedium,
     KeepToken,
@@ -31,14 +31,14 @@ pub(crate) enum Bug {
     ForgetPowerOff,
     /// A machine does not leave the network of its tenant.
     KeepTenantPort,
-    /// Nobody repairs what a former conductor has done.
+    /// The effects of a previous conductor's delayed requests are not repaired.
     NoRepair,
     /// A broken lock does not end its work.
     BreakLeavesState,
 }
 
 impl Bug {
-    /// What reaches the machine in place of a call.
+    /// Returns the calls that reach the machine in place of `call`.
     pub(crate) fn calls(self, call: &Call, machine: &Machine, node: &NodeRecord) -> Vec<Call> {
         let mut changed = call.clone();
         let is_dropped = match (self, &mut changed) {
@@ -64,7 +64,7 @@ impl Bug {
         Vec::from_iter((!is_dropped).then_some(changed))
     }
 
-    /// Changes an entry on its way to the log.
+    /// Modifies the changes of a proposal before it is committed.
     pub(crate) fn change_entry(self, changes: &mut Vec<NodeChange>) {
         let ends_power_request = changes.contains(&NodeChange::TargetPower(None));
         changes.retain_mut(|change| match (self, change) {

@@ -1,4 +1,4 @@
-//! What users get when they interrupt a flow: the results that no invariant demands.
+//! Tests of the specific results of interrupting a flow, beyond the invariants.
 
 use crate::scenarios::{self, Scenario};
 use crate::steps;
@@ -32,7 +32,7 @@ impl World {
         }
     }
 
-    /// Sends a request; the error is the refusal that comes at once.
+    /// Sends a request, and returns an error if it is refused immediately.
     fn ask(&mut self, request: NodeRequest) -> Result<(), NodeError> {
         self.refusal = None;
         self.request(RequestId(format!("{request:?}").into()), request);
@@ -106,7 +106,7 @@ fn after_a_lock_is_broken_during_a_job_only_an_operator_switches_the_machine() {
 
 #[test]
 fn a_command_that_breaks_a_safety_rule_is_refused_where_it_is_sent() {
-    // The flag is set after the request was checked, so only the engine can know.
+    // The flag is set after the request was checked, so only the engine can catch it.
     let steps = ["deploy.burnin_cpu", "power.power_off"];
     let scenario = scenarios::clean("clean", &steps, State::CleanFailed);
     let mut world = World::until(&scenario, runs_step);
@@ -227,11 +227,11 @@ fn an_abort_ends_the_ramdisk_and_a_failure_leaves_it_for_diagnosis() {
     }
 }
 
-/// A conductor of the release before must be able to read and continue all that is stored.
+/// A conductor of the previous release must be able to read all stored data and continue the work.
 #[test]
 fn during_an_upgrade_flows_end_as_usual_and_store_nothing_of_feature_level_3() {
     let all = [scenarios::deployments(), scenarios::early_ends()];
-    // These need a waiting node to take a power request.
+    // Skip scenarios in which a waiting node must accept a power request.
     let has_no_power_request = |scenario: &Scenario| {
         let mut requests = scenario.script.iter().map(|line| &line.request);
         !requests.any(|request| matches!(request, NodeRequest::Power { .. }))

@@ -1,4 +1,4 @@
-//! The flows: a node, its machine, what its user asks for, and the state in which that ends.
+//! The scenarios: a node, its machine, its user's requests, and the expected final state.
 
 use crate::operator::Line;
 use crate::world::NODE;
@@ -31,9 +31,10 @@ pub(crate) struct Scenario {
     pub(crate) script: Vec<Line>,
     pub(crate) goal: State,
     prepare: fn(&mut Machine),
-    /// A node with `disable_power_off` refuses it.
+    /// Whether the scenario switches the machine off, which a node with `disable_power_off`
+    /// refuses.
     pub(crate) switches_off: bool,
-    /// The step that it is about. The rest of its flow is the same as in another scenario.
+    /// If set, only this step is interrupted, because another scenario covers the rest of the flow.
     pub(crate) only_step: Option<String>,
 }
 
@@ -67,7 +68,7 @@ impl Scenario {
         self
     }
 
-    /// The same, but not before the deploy agent has called.
+    /// Like `when`, but the request waits until the deploy agent has called.
     pub(crate) fn during_step(self, state: State, request: NodeRequest) -> Self {
         let mut scenario = self.when(state, request);
         scenario.script.last_mut().expect("a line").awaits_agent = true;
@@ -90,7 +91,7 @@ impl Scenario {
         self
     }
 
-    /// The same with an IPMI machine that boots from the network.
+    /// Returns a copy with an IPMI machine that boots from the network.
     pub(crate) fn over_ipmi(&self) -> Self {
         let mut scenario = self.clone().node(nodes::use_ipmi);
         scenario.name += ", IPMI";
@@ -173,7 +174,7 @@ pub(crate) fn clean(name: &str, steps: &[&str], goal: State) -> Scenario {
     )
 }
 
-/// A machine that has held an instance is cleaned by hand, and then provided.
+/// A machine that has held an instance is cleaned manually, and then provided.
 pub(crate) fn manual_then_automated_cleaning() -> Scenario {
     let name = "manual, then automated cleaning";
     flow(name, State::Active, verb(Verb::Delete), State::Available)

@@ -102,7 +102,7 @@ pub(crate) fn one(name: &str, implementation: &str, kind: Flow) -> Option<Scenar
     let is_job = name.starts_with("raid.") || name.contains("firmware");
     Some(match (name, implementation) {
         ("vendor.trigger_servicewait", _) => {
-            // Nothing reports its end, so it times out.
+            // Nothing reports the end of this step, so it times out.
             scenario.goal = State::ServiceFailed;
             scenario.node(fake_hardware)
         }

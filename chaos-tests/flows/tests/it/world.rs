@@ -1,5 +1,5 @@
-//! One node: the replicated state, the core of its owner, and its machine. Effects are performed one at
-//! a time, so a test can stop at any of them. A clone continues on its own.
+//! One node: the replicated state, the core of its owner, and its machine. Effects are performed
+//! one at a time, so a test can stop at any of them. A clone continues on its own.
 
 use crate::operator::Operator;
 use crate::planted::Bug;
@@ -27,10 +27,12 @@ use uuid::Uuid;
 
 pub(crate) const NODE: NodeId = NodeId(Uuid::from_u128(43));
 
-/// Timers fire at most so often. That keeps polls few, and is less than anything takes in the machine.
+/// The minimum interval between timer events. It keeps the number of polls low, and is shorter than
+/// any activity of the machine.
 const TICK: Duration = Duration::from_secs(2);
 
-/// A node is at rest when nothing has changed for so long: enough for power sync to read and correct.
+/// A node counts as stable when nothing has changed for this long: enough for power sync to read
+/// and correct.
 const QUIET: Duration = Duration::from_secs(36);
 
 /// Every flow here ends within this time, with all its timeouts.
@@ -39,18 +41,18 @@ const DEADLINE: Duration = Duration::from_secs(1500);
 /// A place where a flow can be interrupted.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Point {
-    /// The core asks for a call or a proposal, which has not been performed.
+    /// The core has requested a call or a proposal, which has not been performed yet.
     Effect(Effect),
     /// The core waits, and time is about to pass.
     Wait,
 }
 
-/// A call of a former conductor that is still on its way.
+/// A call of a previous conductor that is still in flight.
 #[derive(Clone, Debug)]
 pub(crate) struct LateCall {
     pub(crate) arrives: Mono,
     pub(crate) call: Call,
-    /// The record as that conductor knew it.
+    /// That conductor's copy of the record.
     pub(crate) node: Arc<NodeRecord>,
 }
 
@@ -61,15 +63,15 @@ pub(crate) struct World {
     pub(crate) operator: Operator,
     pub(crate) knobs: Arc<Knobs>,
     pub(crate) now: Mono,
-    /// By then the node has to be at rest.
+    /// The time by which the node must be stable.
     pub(crate) deadline: Mono,
     pub(crate) late: Option<LateCall>,
-    /// The deploy agent sends a heartbeat while the next command is on its way to the BMC.
+    /// Whether the deploy agent sends a heartbeat while the next BMC command is in flight.
     pub(crate) heartbeat_races: bool,
     pub(crate) bug: Option<Bug>,
     /// The last refusal of a request.
     pub(crate) refusal: Option<NodeError>,
-    /// Every effect, if somebody wants to read them.
+    /// A log of all effects, if tracing is enabled.
     pub(crate) trace: Option<Vec<String>>,
     pub(crate) checker: Option<Checker>,
     violation: Option<Violation>,
@@ -79,7 +81,7 @@ pub(crate) struct World {
     bmc_session: Option<u32>,
     effects: VecDeque<Effect>,
     wake: Mono,
-    /// The node cannot be at rest before this.
+    /// The node does not count as stable before this time.
     busy_until: Mono,
 }
 
@@ -152,12 +154,13 @@ impl World {
         }
     }
 
-    /// The node is not at rest before `span` from now, and then as long as usual.
+    /// Keeps the node from counting as stable until `span` plus `QUIET` from now.
     pub(crate) fn keep_busy(&mut self, span: Duration) {
         self.busy_until = self.busy_until.max(self.now + span + QUIET);
     }
 
-    // --- The cluster ------------------------------------------------------------------------------
+    // --- The
+    // cluster ------------------------------------------------------------------------------
 
     pub(crate) fn commit(&mut self, command: Command) -> Reply {
         self.index += 1;
@@ -182,7 +185,8 @@ impl World {
         reply
     }
 
-    /// The owner is declared down, with all that it had in memory, and another conductor takes over.
+    /// Declares the owner down, which discards its in-memory state, and lets another conductor take
+    /// over.
     pub(crate) fn take_over(&mut self) {
         self.log(|| "takeover".to_owned());
         self.commit(Command::ConductorDown(self.owner));
@@ -242,7 +246,8 @@ impl World {
         });
     }
 
-    // --- The core ---------------------------------------------------------------------------------
+    // --- The
+    // core ---------------------------------------------------------------------------------
 
     fn show_record(&mut self) {
         self.step(Input::Record(self.node().clone()));
@@ -305,7 +310,8 @@ impl World {
         }
     }
 
-    /// Gives the core the response to an effect, after the record as the actor does.
+    /// Gives the core the response to an effect. Like the actor, it first passes on a changed
+    /// record.
     pub(crate) fn deliver(&mut self, response: Input) {
         if self.core.record().revision != self.node().revision {
             self.show_record();
@@ -314,7 +320,7 @@ impl World {
     }
 
     fn call(&mut self, call: &Call) -> Result<Answer, ReadError> {
-        // The actor sends nothing under a lock that it knows to be lost.
+        // The real actor also sends nothing once it has seen that the lock is lost.
         let node = self.node().clone();
         if call.needs_lease() && !node.is_locked() {
             return Err(ReadError::NoRoom("the lock is lost".into()));
@@ -346,9 +352,11 @@ impl World {
         }
     }
 
-    // --- Time -------------------------------------------------------------------------------------
+    // ---
+    // Time -------------------------------------------------------------------------------------
 
-    /// The next point; `None` once the node is at rest, or will never be.
+    /// Returns the next point; `None` once the node is stable, or after a violation or the
+    /// deadline.
     pub(crate) fn next_point(&mut self) -> Option<Point> {
         if let Some(late) = self.late.take_if(|late| late.arrives <= self.now) {
             self.arrive(&late);
@@ -411,7 +419,7 @@ impl World {
         }
     }
 
-    /// Time passes in which no conductor manages the node.
+    /// Lets time pass during which no conductor manages the node.
     pub(crate) fn outage(&mut self, span: Duration) {
         self.now = self.now + span;
         let node = self.node().clone();
@@ -431,7 +439,7 @@ impl World {
         self.observe();
     }
 
-    /// Runs until the node is at rest, and checks it there.
+    /// Runs until the node is stable, and checks the invariants of that state.
     pub(crate) fn finish(&mut self) -> Result<(), Violation> {
         // Far more than the longest timeout needs: the limit ends a core that never waits.
         for _ in 0..20_000 {
@@ -448,7 +456,7 @@ impl World {
         Invariant::AtRest.ensure(false, "the core never stops")
     }
 
-    /// All that matters for what can be done next with a node that is at rest.
+    /// Returns a fingerprint of all state that affects which flows a stable node can run next.
     pub(crate) fn rest_state(&self) -> String {
         let (node, machine) = (self.node(), &self.machine);
         let keys: Vec<String> = node
@@ -483,7 +491,7 @@ impl World {
         )
     }
 
-    /// Has the operator bring the node to `available`, from wherever it is.
+    /// Has the operator bring the node to `available`, from any state.
     pub(crate) fn recover(&mut self) {
         self.operator.recover();
         self.machine.hang_boots(0);

@@ -1,6 +1,8 @@
-//! Everything that was acknowledged is there at the end, and the same on every member.
+//! Every acknowledged creation and deletion is visible at the end, and all members have the same
+//! nodes.
 //!
-//! What was written last is the business of the register check: the last reads of every member are in the history.
+//! The `linearizable` check covers the last written values, because the history includes the final
+//! reads from every member.
 
 use crate::blackbox::history::{Ask, Told};
 use crate::blackbox::world::{Final, Records};
@@ -52,7 +54,7 @@ pub(super) fn check(records: &Records, last: &Final) -> Vec<String> {
     wrong
 }
 
-/// What two members show differently.
+/// Describes how two members' copies of a node differ.
 fn differences(one: Option<&Value>, other: Option<&Value>) -> String {
     let (Some(one), Some(other)) = (one, other) else {
         let word = |node: Option<&Value>| if node.is_some() { "there" } else { "not there" };

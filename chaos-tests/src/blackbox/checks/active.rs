@@ -1,5 +1,5 @@
 //! `active` means: the image is written, the medium is ejected, the token of the agent is gone, and
-//! the machine runs from its disk. Adoption finds it so, and changes nothing.
+//! the machine runs from its disk. An adoption starts in that state and must change nothing.
 
 use crate::blackbox::flows::{Flow, Kind};
 use baton_bmc_sim::activity::{Device, Event};

@@ -1,19 +1,23 @@
-//! No machine changes its power unless a client asked for it, or the machine had left its recorded state.
+//! No machine changes its power unless a client requested it, or the machine had left its recorded
+//! state.
 //!
-//! A request covers changes from its beginning until its node was seen without a lock. Whatever comes later must lead to
-//! the state that was recorded then. Machines that share a power supply cover each other.
+//! A request justifies power changes from its start until its node was seen without a lock. Any
+//! later change must lead to the state that was recorded at that time. For machines that share a
+//! power supply, a request for one justifies changes of all.
 
 use crate::blackbox::history::{Ask, Call, Ms, Seconds, Told};
 use crate::blackbox::services::{Entry, What, family};
 use crate::blackbox::views::machine_of;
 use crate::blackbox::world::Records;
 
-/// A machine needs some time for what it was told, and its journal is exact to a few milliseconds.
+/// Tolerance: a machine needs some time to execute a command, and its journal is exact only to a
+/// few milliseconds.
 const SLACK_MS: Ms = 1000;
-/// A request that was not answered may be carried out later, by a member that was paused or cut off meanwhile.
+/// How much later a request without a response may still be executed, by a member that was paused
+/// or partitioned.
 const UNKNOWN_MS: Ms = 30_000;
 
-/// A request and the time in which it is carried out.
+/// A power request, and the time until which it justifies power changes.
 struct Cover<'a> {
     call: &'a Call,
     machine: usize,
@@ -47,7 +51,7 @@ fn cover<'a>(records: &'a Records, call: &'a Call) -> Option<Cover<'a>> {
         .iter()
         .filter(|view| family(view.machine) == family(machine));
     let free = views.filter(|view| view.start >= settled_from && !view.is_busy);
-    // Each member of a family is seen free by itself; the last one counts.
+    // Each machine of a family is seen unlocked at its own time; the latest of these times counts.
     let mut last = std::collections::BTreeMap::new();
     for view in free {
         let until: &mut Ms = last.entry(view.machine).or_insert(Ms::MAX);

@@ -1,5 +1,5 @@
-//! Every node comes to rest. A flow that no operator has interrupted reaches its target whatever
-//! happens to the conductors, unless the manual names the failure.
+//! Every node reaches a stable state. A flow that no operator has interrupted reaches its target
+//! whatever happens to the conductors, unless the manual documents the failure.
 
 use crate::blackbox::flows::{Flow, Interruption, is_at_rest, is_failed};
 use crate::blackbox::history::Ms;
@@ -9,7 +9,8 @@ use baton_bmc_sim::activity::Event;
 /// How long a fault has effects after its end: a conductor needs some seconds to be back.
 const AFTERMATH_MS: Ms = 10_000;
 
-/// Whether one of these faults, or any if none is named, had effects from `from` until the end.
+/// Whether a fault in `names` (any fault, if `names` is empty) had effects between `from` and the
+/// end of the flow.
 fn had_fault(records: &Records, flow: &Flow, from: Ms, names: &[&str]) -> bool {
     records.injections.iter().any(|fault| {
         let overlaps = fault.start <= flow.end && from <= fault.end + AFTERMATH_MS;

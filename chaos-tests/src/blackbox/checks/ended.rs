@@ -1,5 +1,5 @@
-//! Each piece of work that was accepted ends, and once: when its node is free again, the machine is recorded in the state that
-//! was asked for, or `last_error` says why not. That nothing is done a second time is the business of `asked_for`.
+//! Each accepted power request ends: when its node is unlocked again, the record has the requested
+//! state, or `last_error` gives the reason. `asked_for` checks that no request is executed twice.
 
 use crate::blackbox::history::{Ask, Call, Told};
 use crate::blackbox::services::family;

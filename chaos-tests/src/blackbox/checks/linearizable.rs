@@ -1,12 +1,13 @@
-//! Each field of each node behaves as one register, whichever member is asked: once a write was acknowledged or its value was
-//! seen, nobody reads an older one. Existence counts as a value: a node that was created is there for the next request.
+//! Each field of each node behaves as one register, whichever member serves the request: once a
+//! write was acknowledged or its value was read, nobody reads an older value. Existence counts as a
+//! value: a created node is visible to the next request.
 
 use super::zones::{Op, contradiction};
 use crate::blackbox::history::{Ask, Call, Field, INITIAL, Ms, Told};
 use crate::blackbox::world::Records;
 use std::collections::BTreeMap;
 
-/// What a node without existence has for a value.
+/// The register value of a node that does not exist.
 const ABSENT: u64 = u64::MAX - 1;
 
 pub(super) fn check(records: &Records) -> Vec<String> {
@@ -43,7 +44,8 @@ pub(super) fn check(records: &Records) -> Vec<String> {
     wrong
 }
 
-/// What a call says about a field; nothing if it had no effect and saw nothing.
+/// Converts a call into a register operation on a field. Returns `None` if the call neither wrote
+/// nor read the field.
 fn op(call: &Call, at: usize, field: Field) -> Option<Op<&Call>> {
     let (value, is_write) = match (&call.ask, &call.told) {
         (_, Told::Refused(..)) => return None,
@@ -51,7 +53,7 @@ fn op(call: &Call, at: usize, field: Field) -> Option<Op<&Call>> {
         (Ask::Delete, Told::Done | Told::Unknown(_)) => (ABSENT, true),
         (Ask::Write(of, value), Told::Done | Told::Unknown(_)) if *of == field => (*value, true),
         (Ask::Read, Told::Saw(values)) => (values[at], false),
-        // Whatever was asked of it.
+        // Any request that did not find the node counts as a read.
         (_, Told::Absent) => (ABSENT, false),
         _ => return None,
     };

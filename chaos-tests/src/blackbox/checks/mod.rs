@@ -1,5 +1,5 @@
-//! What must hold of every round. Each check reads the records of the round and says what is wrong in words that name the
-//! node, the moment and the members.
+//! The checks of a round. Each check reads the round's records and returns messages that name the
+//! node, the time and the members of each violation.
 
 mod acknowledged;
 mod active;
@@ -23,10 +23,10 @@ use super::flows::Flow;
 use super::world::{Final, Records, World};
 use serde::Serialize;
 
-/// Findings of one kind that are kept: the first ones tell the story.
+/// How many violations of one check are reported. The first ones are usually the cause of the rest.
 const KEPT: usize = 8;
 
-/// Something that must not be.
+/// A violation that a check has found.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Violation {
     /// The check that found it.
@@ -73,7 +73,7 @@ fn each_flow(records: &Records, check: impl Fn(&Flow) -> Option<String>) -> Vec<
     records.flows.iter().filter_map(wrong).collect()
 }
 
-/// Whether the node is `active`, and its machine is not as that promises.
+/// Whether the node is `active` although its machine fails the `active` check.
 pub(super) fn is_not_active(flow: &Flow) -> bool {
     active::check(flow).is_some()
 }
@@ -83,7 +83,7 @@ pub(super) fn is_unsettled(flow: &Flow) -> bool {
     is_not_active(flow) || networks::left_behind(flow).is_some()
 }
 
-/// Everything that is wrong with a round.
+/// Runs all checks on a round and returns their violations.
 pub(super) fn judge(world: &World, last: &Final) -> Vec<Violation> {
     let records = world.records();
     let mut violations = Vec::new();

@@ -1,11 +1,11 @@
 //! No machine is in the networks of two tenants, and no port is left behind.
 //!
-//! Nothing can stop a late request to Neutron. What it does must be repaired in time.
+//! Nothing can stop a delayed request to Neutron, so baton must repair its effect in time.
 
 use crate::blackbox::flows::{Flow, Kind, NetworkChange, REPAIR_LIMIT_MS, TENANT, is_at_rest};
 use baton_bmc_sim::activity::Device;
 
-/// Whether the machine of a node at rest is in the networks that belong to its state.
+/// Reports a node in a stable state whose machine is not in the networks that belong to that state.
 pub(super) fn left_behind(flow: &Flow) -> Option<String> {
     if !is_at_rest(&flow.node) {
         return None;
@@ -39,7 +39,8 @@ fn has_agent(flow: &Flow) -> bool {
     runs_ramdisk && !flow.node["driver_internal_info"]["agent_url"].is_null()
 }
 
-/// Each time that a machine was with two tenants.
+/// Reports each time that a machine was in the networks of two tenants, unless a delayed request
+/// caused it and baton repaired it in time.
 pub(super) fn two_tenants(changes: &[NetworkChange]) -> Vec<String> {
     let is_shared = |change: &NetworkChange| {
         let tenants = change

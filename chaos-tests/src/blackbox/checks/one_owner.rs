@@ -1,20 +1,23 @@
-//! No machine is commanded by two owners: whoever sends a command holds the node's lock at that moment, in the eyes of those who
-//! were asked right before, meanwhile and right after.
+//! No machine is commanded by two owners: the sender of a command holds the node's lock at that
+//! moment, according to the API reads right before, during and right after the command.
 //!
-//! The lock and not the ownership: a member that was paused owns its nodes again some milliseconds after it goes on, and a
-//! command of its former life would pass for one of the new one.
+//! The check uses the lock and not the ownership: a member that was paused owns its nodes again a
+//! few milliseconds after it resumes, so a command of its previous session would be mistaken for
+//! one of the new session.
 //!
-//! A command of the former holder may arrive until the new one has ended the BMC session that it belongs to. The new holder
-//! does that before it commands anything itself, so a late command counts once somebody else has commanded the machine.
+//! A command of the previous holder may arrive until the new holder has ended the command's BMC
+//! session. The new holder does that before its own first command, so a late command is a violation
+//! only after another member has commanded the machine.
 
 use crate::blackbox::history::{Ask, Ms, Seconds};
 use crate::blackbox::services::{Entry, What};
 use crate::blackbox::views::{View, machine_of};
 use crate::blackbox::world::Records;
 
-/// Between views farther apart than this somebody may have held the lock unseen: a machine takes 300 ms for a command.
+/// If views are farther apart than this, a member may have held the lock unobserved: a machine
+/// takes 300 ms for a command.
 const BLIND_MS: Ms = 300;
-/// How exactly the moment of a command is known.
+/// The precision of a command's timestamp.
 const SLACK_MS: Ms = 5;
 
 pub(super) fn check(records: &Records) -> Vec<String> {
@@ -27,7 +30,8 @@ fn wrong(records: &Records, entry: &Entry) -> Option<String> {
         return None;
     };
     let by = entry.by?;
-    // An answer that took long, such as that of a member that was paused meanwhile, says nothing of a moment.
+    // A slow response, for example from a member that was paused meanwhile, cannot be assigned to a
+    // point in time.
     let is_of_use =
         |view: &&View| view.machine == entry.machine && view.end - view.start <= BLIND_MS;
     let views = || records.views.iter().filter(is_of_use);
@@ -42,7 +46,8 @@ fn wrong(records: &Records, entry: &Entry) -> Option<String> {
     if is_blind || around.any(|view| view.holder == Some(by)) {
         return None;
     }
-    // An owner whose command changes nothing, or changes what is changing already, holds the lock for some milliseconds only.
+    // An owner whose command changes nothing, or requests a change that is already in progress,
+    // holds the lock for only a few milliseconds.
     let is_seen_free = |view: &View| view.holder.is_none() && view.owner == Some(by);
     if is_seen_free(before) && is_seen_free(after) {
         return None;
@@ -50,7 +55,7 @@ fn wrong(records: &Records, entry: &Entry) -> Option<String> {
     if !has_other_commanded(records, entry, by) {
         return None;
     }
-    // A lock that somebody broke right away may have been held unseen.
+    // A lock that a client broke immediately may have been held unobserved.
     let is_broken = records.calls.iter().any(|call| {
         call.ask == Ask::BreakLock
             && machine_of(&call.node) == Some(entry.machine)

@@ -1,15 +1,16 @@
-//! The other checks of flows had something to check: flows were accepted and completed.
+//! Makes sure that the other checks of flows are not vacuous: flows were accepted and completed.
 
 use crate::blackbox::flows::{Flow, Kind};
 use crate::blackbox::history::Seconds;
 use crate::blackbox::world::{Records, World};
 
 pub(super) fn check(world: &World, records: &Records) -> Vec<String> {
-    // An operator asks only for what the state of its node allows.
+    // Every refusal is a violation, because an operator requests only flows that the node's state
+    // allows.
     let refused = records.refusals.iter();
     let refused = refused.map(|(at, text)| format!("refused at {} s: {text}", Seconds(*at)));
     let mut wrong: Vec<String> = refused.collect();
-    // These two do nothing with a machine.
+    // `manage` and `adopt` do nothing with a machine, so they do not count.
     let counts =
         |flow: &Flow| flow.is_completed() && ![Kind::Manage, Kind::Adopt].contains(&flow.kind);
     if !world.fleet.nodes.is_empty() && !records.flows.iter().any(counts) {

@@ -1,4 +1,4 @@
-//! A machine with `disable_power_off` is never off, whether by its BMC or by its agent.
+//! A machine with `disable_power_off` is never switched off, neither by its BMC nor by its agent.
 
 use crate::blackbox::flows::Flow;
 

@@ -1,10 +1,11 @@
-//! Whoever is away does not keep its nodes for long.
+//! The nodes of a member that is killed, paused or isolated are taken over quickly.
 
 use crate::blackbox::history::{Ms, Seconds};
 use crate::blackbox::takeovers;
 use crate::blackbox::world::Records;
 
-/// A takeover takes some 1 s; the member before may have come back a moment ago, and the machine may be loaded.
+/// A takeover takes about 1 s. The limit is higher because the victim of the previous fault may
+/// have only just returned, and the test host may be under load.
 const LIMIT_MS: Ms = 4000;
 
 pub(super) fn check(records: &Records) -> Vec<String> {

@@ -1,4 +1,5 @@
-//! The compute service hears of every power change of an instance, in order, and in the end knows the recorded state.
+//! Nova receives every power change of an instance, in order, and in the end has the recorded
+//! state.
 
 use crate::blackbox::history::Seconds;
 use crate::blackbox::services::{What, instance};
@@ -28,7 +29,7 @@ pub(super) fn check(world: &World, records: &Records, last: &Final) -> Vec<Strin
             if known == Some(event.on) {
                 continue; // told again
             }
-            // A machine that is off at first is told so without an edge.
+            // The first event for a machine that starts off has no matching power change.
             let is_first = known.is_none() && !event.on;
             if !is_first && !edges.any(|on| on == event.on) {
                 wrong.push(format!(
@@ -47,7 +48,7 @@ pub(super) fn check(world: &World, records: &Records, last: &Final) -> Vec<Strin
             .find_map(|nodes| nodes.get(&format!("m{}", machine.number)));
         let recorded = node.map(|node| node["power_state"] == "power on");
         let told = last.compute["servers"][&instance]["on"].as_bool();
-        // A machine that was never switched is nothing to tell about.
+        // A machine that was never switched needs no power event.
         let views = records.views.iter();
         let powers =
             views.filter_map(|view| (view.machine == machine.number).then_some(view.power)?);

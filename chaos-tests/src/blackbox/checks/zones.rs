@@ -1,8 +1,11 @@
-//! Whether a history of one register is linearizable, if no value was written twice.
+//! Checks whether the history of one register is linearizable, provided that no value was written
+//! twice.
 //!
-//! Gibbons and Korach, "Testing Shared Memories" (1997): a write and the reads of its value form a cluster, whose zone lies
-//! between its first end and its last start. If the first end comes first, the value was there throughout the zone, so
-//! no two such zones may overlap, and no zone of the other kind may lie inside of one.
+//! Gibbons and Korach, "Testing Shared Memories" (1997): a write and the reads of its value form a
+//! cluster. The cluster's zone lies between the earliest end and the latest start of its
+//! operations. If the earliest end comes first (a forward zone), the register held the value
+//! throughout the zone. So no two forward zones may overlap, and no backward zone may lie inside a
+//! forward zone.
 
 use crate::blackbox::history::Ms;
 use std::collections::BTreeMap;
@@ -13,9 +16,10 @@ pub(super) struct Op<T> {
     pub(super) value: u64,
     pub(super) is_write: bool,
     pub(super) start: Ms,
-    /// `Ms::MAX` for a write of which nobody knows whether and when it took effect.
+    /// `Ms::MAX` for a write with an unknown outcome, which may take effect at any later time or
+    /// never.
     pub(super) end: Ms,
-    /// What to show of it.
+    /// Identifies the operation in reports.
     pub(super) of: T,
 }
 
@@ -30,7 +34,8 @@ impl Zone {
     }
 }
 
-/// The operations that contradict each other, with the reason; none if an order explains all of them.
+/// Returns the reason and the operations that contradict each other, or `None` if the history is
+/// linearizable.
 pub(super) fn contradiction<T>(ops: &[Op<T>]) -> Option<(&'static str, Vec<&T>)> {
     let mut clusters: BTreeMap<u64, (Option<usize>, Vec<usize>)> = BTreeMap::new();
     for (at, op) in ops.iter().enumerate() {

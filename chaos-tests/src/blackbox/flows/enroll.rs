@@ -39,7 +39,8 @@ impl Node {
             }
         }
         must("POST", "/v1/nodes", node).await?;
-        // Both cards, or inspection would add the second one without its switch port.
+        // Create ports for both NICs, or inspection would add the second one without its switch
+        // port.
         for card in [1, 2] {
             let link =
                 json!({"switch_id": "02:00:00:00:00:aa", "port_id": format!("{number}/{card}")});

@@ -1,4 +1,4 @@
-//! What the simulators saw of a machine. Nothing here comes from baton.
+//! The simulators' observations of a machine. Nothing here comes from baton.
 
 use super::fleet::CONTROL_PORT;
 use crate::blackbox::history::Ms;
@@ -9,17 +9,19 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::ops::Range;
 
-/// All that a machine has done. Times are those of the simulator's clock, and so exact.
+/// The complete history of a machine. Times are exact, because they come from the simulator's
+/// clock.
 #[derive(Clone, Debug, Default)]
 pub(in crate::blackbox) struct Journal {
-    /// When it was read.
+    /// When the journal was read.
     pub(in crate::blackbox) now: Ms,
     pub(in crate::blackbox) activity: Vec<activity::Entry>,
     /// Power commands and changes.
     pub(in crate::blackbox) power: Vec<Entry>,
 }
 
-/// The time of the simulator, and all entries of one list of a machine.
+/// Returns the simulator's current time, and all entries of a machine's `activity` or `journal`
+/// list.
 async fn entries(machine: usize, list: &str) -> anyhow::Result<(Ms, Vec<Value>)> {
     let path = format!("/v1/machines/{machine}/{list}");
     let mut response = control_at(CONTROL_PORT, "GET", &path, &Value::Null).await?;
@@ -58,7 +60,7 @@ impl Journal {
         })
     }
 
-    /// When such an event happened last.
+    /// Returns the time of the last event that satisfies the predicate.
     pub(in crate::blackbox) fn last(&self, is_it: impl Fn(&Event) -> bool) -> Option<Ms> {
         let events = self.events(0).filter(|(_, event)| is_it(event));
         events.map(|(at, _)| at).last()
@@ -69,7 +71,7 @@ impl Journal {
         self.last(|event| matches!(event, Event::StepFinished { step } if step == name))
     }
 
-    /// What the machine runs from; `None` while it is off or restarts.
+    /// Returns the device that the machine has booted from; `None` while it is off or restarts.
     pub(in crate::blackbox) fn runs_from(&self) -> Option<Device> {
         let boots = self.events(0).filter_map(|(at, event)| match event {
             Event::Boot { device } => Some((at, *device)),
@@ -94,7 +96,7 @@ impl Journal {
         })
     }
 
-    /// Whether the BMC writes, or fetches the file for that.
+    /// Whether the BMC is running a job, or is fetching the file for a job.
     pub(super) fn has_job(&self) -> bool {
         let is_busy = self.events(0).filter_map(|(at, event)| match event {
             Event::JobReceived { accepted: true, .. } => Some(true),

@@ -14,12 +14,12 @@ use tokio::process::Child;
 
 /// The control endpoint of their simulator.
 pub(super) const CONTROL_PORT: u16 = 6391;
-/// What the names of the networks of tenants begin with.
+/// The name prefix of tenant networks.
 pub(in crate::blackbox) const TENANT: &str = "tenant";
 /// How long a step of the agent takes: long enough to be hit by a fault.
 const STEP_MS: Ms = 500;
 
-/// Whether the node of this name is one for flows.
+/// Whether the node of this name runs flows.
 pub(in crate::blackbox) fn is_flow_node(name: &str) -> bool {
     name.starts_with('f')
 }
@@ -34,16 +34,17 @@ pub(in crate::blackbox) struct Node {
     pub(super) vifs: Vec<(String, String)>,
 }
 
-/// A request to Neutron that is held back.
+/// A request that the simulated Neutron holds back.
 #[derive(Clone, Debug)]
 pub(in crate::blackbox) struct Late {
-    /// The UUID of the node that it is about.
+    /// The UUID of the node that the request concerns.
     pub(in crate::blackbox) host: String,
-    /// The machine has moved on so far that the request would do harm, and its operator waits.
+    /// The machine has progressed so far that the request would do harm, and its operator waits for
+    /// the request to be released.
     pub(in crate::blackbox) is_due: bool,
 }
 
-/// All machines for flows, perhaps none. Their simulator ends with this value.
+/// All machines for flows, perhaps none. Dropping this value kills their simulator.
 #[derive(Default)]
 pub(in crate::blackbox) struct Fleet {
     _bmcs: Option<Child>,
@@ -56,15 +57,15 @@ pub(in crate::blackbox) struct Fleet {
     late: Mutex<Option<Late>>,
 }
 
-/// Creates something in the simulated Neutron; its id.
+/// Creates a resource in the simulated Neutron and returns its id.
 async fn create(path: &str, body: &Value) -> anyhow::Result<String> {
     let created = change_compute("POST", path, body).await?;
     Ok(created["id"].as_str().context("no id")?.to_owned())
 }
 
 impl Fleet {
-    /// Three of eight machines speak IPMI. All are on at first, as those must be that may not be
-    /// switched off.
+    /// Starts the simulator and creates networks, ports and files. Three of eight machines use
+    /// IPMI. All start powered on, which those with `disable_power_off` require.
     pub(in crate::blackbox) async fn start(plan: &Plan) -> anyhow::Result<Self> {
         if plan.flow_machines == 0 {
             return Ok(Self::default());
@@ -123,7 +124,8 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// The simulated machines read only the kernel parameters, and baton only the boot record.
+    /// Writes dummy boot files and a minimal disk image. That suffices because the simulated
+    /// machines read only the kernel parameters, and baton reads only the boot record.
     fn write_files(&self) -> anyhow::Result<()> {
         std::fs::create_dir_all(&self.files)?;
         for name in ["kernel", "ramdisk", "bootloader"] {

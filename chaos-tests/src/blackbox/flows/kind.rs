@@ -1,6 +1,6 @@
 //! The flows: from which provision state each can start, and where it leads.
 
-/// A flow.
+/// The kind of a provisioning flow.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(in crate::blackbox) enum Kind {
     Manage,
@@ -28,10 +28,10 @@ use Kind::{
 };
 
 impl Kind {
-    /// Those that an operator chooses from in this state.
+    /// Returns the flows that an operator chooses from in this state.
     pub(super) fn from_state(state: &str) -> &'static [Self] {
         match state {
-            // Twice what leads to an instance, since most flows need one.
+            // Flows that lead to an instance are listed twice, since most flows need an instance.
             "manageable" => &[
                 Provide, Provide, Inspect, Clean, Firmware, Raid, Bios, Adopt,
             ],
@@ -45,7 +45,8 @@ impl Kind {
         }
     }
 
-    /// Its name in reports, its `target` in the request, and the state that it leads to.
+    /// Returns the flow's name in reports, its `target` in the request, and the state that it leads
+    /// to.
     const fn row(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Manage => ("manage", "manage", "manageable"),

@@ -1,8 +1,9 @@
-//! Provisioning flows: machines of their own that are deployed, cleaned, rescued and updated while
-//! the faults happen. Each has an operator, who starts one flow after another and interrupts some.
+//! Provisioning flows: dedicated machines are deployed, cleaned, rescued and updated while faults
+//! are injected. Each machine has a simulated operator, who starts one flow after another and
+//! interrupts some.
 //!
-//! A flow ends as a [`Flow`]: the node as the API shows it, beside what the simulators saw. The
-//! checks read only that.
+//! The result of a flow is a [`Flow`]: the node as the API shows it, and the simulators'
+//! observations. The checks read only that result.
 
 mod enroll;
 mod evidence;
@@ -24,21 +25,21 @@ use std::fmt;
 /// faults delay that.
 pub(super) const REPAIR_LIMIT_MS: Ms = 90_000;
 
-/// What an operator did to a running flow.
+/// The way in which an operator interrupted a running flow.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Interruption {
     /// An abort was accepted, or got no response.
     Abort,
-    /// Its lock was broken; the provision state right after that, if the response came.
+    /// The lock was broken. Holds the provision state right afterwards, if a response came.
     BrokenLock(Option<String>),
     /// Maintenance was set for some seconds.
     Maintenance,
-    /// baton said that it does not know whether the BMC has a job, and so would keep the lock for
-    /// the limit of the step. The operator broke it.
+    /// baton reported that it is unknown whether the BMC has received a job, and would keep the
+    /// lock until the step times out. The operator broke the lock.
     LostJob,
 }
 
-/// One flow, from its request until its node was at rest.
+/// One flow, from its request until its node reached a stable state.
 #[derive(Clone, Debug)]
 pub(super) struct Flow {
     /// The name of the node.
@@ -53,7 +54,7 @@ pub(super) struct Flow {
     pub(super) fast_track: bool,
     /// All that the machine has done up to the end.
     pub(super) journal: Journal,
-    /// When the former flow ended, and when this one was requested, on the clock of the journal.
+    /// When the previous flow ended, and when this one was requested, on the clock of the journal.
     pub(super) since: Ms,
     pub(super) began: Ms,
     /// The network of the VIF that the operator attached last.
@@ -71,17 +72,17 @@ pub(super) fn state(node: &Value) -> &str {
     node["provision_state"].as_str().unwrap_or_default()
 }
 
-/// Whether the last work has failed in this state.
+/// Whether this provision state means that the last work has failed.
 pub(super) fn is_failed(state: &str) -> bool {
     state.ends_with(" failed") || state == "error"
 }
 
-/// Whether nothing goes on in this state until somebody asks for it.
+/// Whether a node stays in this state until the next request.
 fn is_final(state: &str) -> bool {
     is_failed(state) || ["manageable", "available", "active", "rescue"].contains(&state)
 }
 
-/// Whether a node is in such a state, and not locked.
+/// Whether a node is in a final state (see `is_final`) and not locked.
 pub(super) fn is_at_rest(node: &Value) -> bool {
     is_final(state(node)) && node["reservation"].is_null()
 }
@@ -98,7 +99,7 @@ impl Flow {
         is_aborted && self.state() == "service failed"
     }
 
-    /// Whether it has led to the state that it is for.
+    /// Whether the flow has reached its target state.
     pub(super) fn is_completed(&self) -> bool {
         self.state() == self.kind.target()
     }

@@ -1,7 +1,8 @@
-//! The operator of one machine: it chooses a flow, starts it, perhaps interrupts it, and waits.
+//! The simulated operator of one machine: chooses a flow, starts it, perhaps interrupts it, and
+//! waits for its end.
 //!
-//! It repairs nothing that baton has promised to do itself. It does what the manual asks of an
-//! operator: it lets a job of the BMC end before it touches a failed node, and ends maintenance.
+//! The operator repairs nothing that baton promises to repair itself, and only follows the manual:
+//! it lets a BMC job end before it touches a failed node, and ends maintenance.
 
 mod interrupt;
 mod prepare;
@@ -21,26 +22,26 @@ use std::time::Duration;
 
 /// Between two reads of the node.
 const POLL_MS: Ms = 250;
-/// How long a request is waited for: longer than any conductor is paused.
+/// The timeout of a request: longer than any conductor is paused.
 const PATIENCE: Duration = Duration::from_secs(35);
 /// How long a flow may take. Without faults it takes less than 10 s. Two boots that bring no agent
-/// take 40 s, and a BMC session that cannot be ended is waited for 125 s.
+/// take 40 s, and baton waits 125 s for a BMC session that cannot be ended.
 const REST_LIMIT_MS: Ms = 180_000;
-/// How long a request without a response is given to show in the node.
+/// How long to wait for a request without a response to take effect on the node.
 const UNKNOWN_MS: Ms = 10_000;
-/// How long after a completed flow the machine may take to show it: a reset takes 300 ms, and the
-/// simulator notices a boot after 100 ms more, or later on a loaded machine.
+/// How long after a completed flow the machine may take to reach the matching state: a reset takes
+/// 300 ms, and the simulator detects a boot after 100 ms more, or later on a loaded host.
 const BOOT_MS: Ms = 5000;
 
 struct Operator<'a> {
     world: &'a World,
     node: &'a Node,
     rng: Rng,
-    /// The member that it asks, until that fails to respond.
+    /// The member that receives the operator's requests, until that member fails to respond.
     via: usize,
     /// The index in [`Node::vifs`] of the VIF that it attached last.
     vif: Option<usize>,
-    /// Flows that it has prepared, which makes each firmware version and BIOS setting a new one.
+    /// The number of flows prepared so far. It makes each firmware version and BIOS setting unique.
     count: u64,
     /// When its last flow ended, on the clock of the journal.
     since: Ms,
@@ -69,7 +70,7 @@ pub(in crate::blackbox) async fn run(
             continue;
         };
         let flow = operator.finish(flow).await?;
-        // What follows a wrong end would only repeat the finding.
+        // Stop after a flow that ended wrongly: later flows would only repeat the violation.
         let is_wrong = !is_at_rest(&flow.node) || checks::is_unsettled(&flow);
         operator.since = flow.journal.now;
         world.records().flows.push(flow);
@@ -98,7 +99,7 @@ impl Operator<'_> {
         node
     }
 
-    /// Reads the node until it is as wanted; `None` if it is not within the limit.
+    /// Polls the node until `is_wanted` holds; returns `None` after the timeout `limit`.
     async fn wait(&mut self, limit: Ms, is_wanted: impl Fn(&Value) -> bool) -> Option<Value> {
         let deadline = self.world.now() + limit;
         while self.world.now() < deadline {
@@ -126,7 +127,8 @@ impl Operator<'_> {
             .is_some_and(|late| late.host == self.node.uuid)
     }
 
-    /// Mostly the flow that has run least, so that a short round has all of them.
+    /// Chooses the next flow: usually the kind that has run least, so that even a short round
+    /// covers all kinds.
     fn choose(&mut self, state: &str) -> Option<Kind> {
         let kinds = Kind::from_state(state).iter().copied();
         let kinds: Vec<Kind> = kinds
@@ -149,7 +151,7 @@ impl Operator<'_> {
         Some(kind)
     }
 
-    /// Starts a flow; `None` if a fault or a lock was in the way.
+    /// Starts a flow; returns `None` if a fault or a lock prevented that.
     async fn start(&mut self) -> anyhow::Result<Option<Flow>> {
         let Some(before) = self.read().await.filter(is_at_rest) else {
             return Ok(None);
@@ -198,7 +200,7 @@ impl Operator<'_> {
         }))
     }
 
-    /// Follows a flow until its node is at rest, and collects the evidence.
+    /// Polls the node until the flow has ended, and collects the simulators' observations.
     async fn finish(&mut self, mut flow: Flow) -> anyhow::Result<Flow> {
         let mut plan = self.plan(flow.kind);
         while self.world.now() < flow.start + REST_LIMIT_MS {
@@ -217,7 +219,7 @@ impl Operator<'_> {
             return Ok(flow);
         }
         if flow.kind == Kind::Adopt && flow.is_completed() {
-            // Adoption connects nothing; a VIF does.
+            // Adoption connects no networks, so attach a VIF to connect the machine.
             while !self.attach_next_vif().await && self.world.now() < flow.end + REST_LIMIT_MS {
                 self.change_member();
                 pause(POLL_MS).await;
@@ -233,7 +235,7 @@ impl Operator<'_> {
         Ok(flow)
     }
 
-    /// Waits for what baton does after the end of a flow, and for a job that is still running.
+    /// Waits for baton's clean-up or repair after a flow, and for a job that is still running.
     async fn settle(&mut self, flow: &mut Flow) -> anyhow::Result<()> {
         let begun = self.world.now();
         // A clean-up follows an early end. A completed flow has nothing left to do but a repair of
@@ -277,15 +279,16 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// If a held request would now change the networks of the machine, lets it arrive and leaves
-    /// the node alone, so that nothing but baton's own repair can help. Whether it did.
+    /// If a held request would now change the networks of the machine, has it released and leaves
+    /// the node alone, so that only baton's own repair can help. Returns whether the request was
+    /// released.
     async fn await_late_request(&mut self, flow: &Flow) -> anyhow::Result<bool> {
         if !self.has_late_request() {
             return Ok(false);
         }
         let effect = compute_control("/hold").await?["effect"].take();
         let is_of_tenant = effect["network"] == json!(flow.tenant);
-        // The port of the former tenant does most harm once the next one has the machine.
+        // The port of the previous tenant does most harm once the next tenant has the machine.
         let can_be_worse = is_of_tenant && flow.state() == "available" && self.rng.chance(50);
         if effect.is_null() || can_be_worse || checks::is_unsettled(flow) {
             return Ok(false);
@@ -293,7 +296,7 @@ impl Operator<'_> {
         if let Some(late) = self.world.fleet.late().as_mut() {
             late.is_due = true;
         }
-        // The fault ends at once now, and in any case within its own limit.
+        // The nemesis now releases the request immediately, and in any case at its own deadline.
         while self.has_late_request() {
             pause(50).await;
         }

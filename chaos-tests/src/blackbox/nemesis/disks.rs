@@ -8,16 +8,17 @@ use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-/// The file that takes the room of a full disk.
+/// The file that fills up a disk.
 pub(super) const FILLER: &str = "filler";
-/// File calls of a start: some 120 until the conductor works, and what it does first.
+/// The number of file system calls of a start: about 120 until the conductor is ready, plus its
+/// first activity.
 const CALLS_OF_A_START: u64 = 150;
-/// How many of them the rounds are apart.
+/// The offset between the calls that consecutive rounds make fail.
 const CALLS_OF_A_ROUND: u64 = 10;
 /// How long a member may take to come back from a fault that costs it its data.
 const BACK_MS: u64 = 25_000;
 
-/// Takes the last byte of a disk.
+/// Fills a disk to the last byte.
 fn fill(disk: &Path) -> anyhow::Result<()> {
     let mut filler = std::fs::File::create(disk.join(FILLER))?;
     let mut chunk = vec![1_u8; 1 << 20];
@@ -30,7 +31,7 @@ fn fill(disk: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The files of a store, the largest first.
+/// Collects the sizes and paths of all files below `dir`, the largest first.
 fn files(dir: &Path, found: &mut Vec<(u64, PathBuf)>) -> anyhow::Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
@@ -47,7 +48,8 @@ fn files(dir: &Path, found: &mut Vec<(u64, PathBuf)>) -> anyhow::Result<()> {
 }
 
 impl Scene<'_> {
-    /// No room is left on these members' disks. They run, and some are started again while it is so.
+    /// Fills the disks of these running members, and sometimes restarts the members while the disks
+    /// are full.
     pub(super) async fn fill(&mut self, members: &[usize]) -> anyhow::Result<Made> {
         for number in members {
             fill(&self.world.member(*number).data())?;
@@ -67,7 +69,8 @@ impl Scene<'_> {
         Ok(Made::Yes(String::new()))
     }
 
-    /// One file call of a start fails, or the process ends there. Not drawn but the next one in turn, so that each is tried.
+    /// Makes one file system call of a start fail, or kills the process at that call. The calls are
+    /// chosen in sequence, not randomly, so that each is covered.
     pub(super) async fn file_call(&mut self) -> anyhow::Result<Made> {
         let victim = self.world.member(self.victim);
         let turn = self.seed * CALLS_OF_A_ROUND + self.before;
@@ -83,7 +86,7 @@ impl Scene<'_> {
         Ok(Made::Yes(format!("{} at call {}", call.1, call.0)))
     }
 
-    /// Every sync fails; the disk is well again when the process has been started again.
+    /// Makes every fsync fail for a while, and then lets the disk work again.
     pub(super) async fn failing_sync(&mut self) -> anyhow::Result<Made> {
         let file = self.world.member(self.victim).fault("fsync");
         std::fs::write(&file, "")?;
@@ -92,7 +95,7 @@ impl Scene<'_> {
         Ok(Made::Yes(String::new()))
     }
 
-    /// A member goes on with an older copy of its disk, as after the restore of a virtual machine.
+    /// Restarts a member with an older copy of its disk, as after the restore of a virtual machine.
     pub(super) async fn old_copy(&mut self) -> anyhow::Result<Made> {
         if !self.settled(5000).await {
             return Ok(Made::No("not every member is up".to_owned()));
@@ -109,14 +112,14 @@ impl Scene<'_> {
         shell::empty(&data)?;
         shell::run(&format!("cp -a {to}/. {from}")).await?;
         std::fs::remove_dir_all(&copy)?;
-        // Without the others there is nobody who knows better.
+        // Only the other members can detect that the data is outdated.
         victim.spoil();
         victim.start(&Handicap::default())?;
         let back = self.settled(BACK_MS).await;
         Ok(Made::Yes(format!("{age} ms old; back: {back}")))
     }
 
-    /// One bit of the store is another one.
+    /// Flips one bit in the store.
     pub(super) async fn flipped_bit(&mut self) -> anyhow::Result<Made> {
         if !self.settled(5000).await {
             return Ok(Made::No("not every member is up".to_owned()));

@@ -15,7 +15,7 @@ impl Scene<'_> {
         Ok(Made::Yes(format!("for {away} ms")))
     }
 
-    /// One member reaches nobody, and nobody reaches it.
+    /// Partitions one member from all others, in both directions.
     pub(super) async fn isolate(&mut self) -> anyhow::Result<Made> {
         for other in self.others() {
             network::cut(self.victim, other).await?;
@@ -24,7 +24,7 @@ impl Scene<'_> {
         self.heal().await
     }
 
-    /// One member hears nobody and is heard, or the other way round.
+    /// Drops all packets to one member, or all packets from it.
     pub(super) async fn one_way(&mut self) -> anyhow::Result<Made> {
         let is_deaf = self.rng.chance(50);
         for other in self.others() {
@@ -37,7 +37,8 @@ impl Scene<'_> {
         self.heal().await
     }
 
-    /// Two halves that do not reach each other, and one member that reaches both.
+    /// Splits the cluster into two halves that cannot reach each other, and one member that reaches
+    /// both.
     pub(super) async fn bridge(&mut self) -> anyhow::Result<Made> {
         let others = self.others();
         let (one, other) = others.split_at(others.len() / 2);

@@ -1,4 +1,4 @@
-//! What operators do: drains, members that leave and join, upgrades and rollbacks.
+//! Operator actions: drains, members that leave and join, upgrades and rollbacks.
 
 use super::{Made, Scene};
 use crate::blackbox::history::Ms;
@@ -16,7 +16,7 @@ impl Scene<'_> {
         self.victim % self.world.members.len() + 1
     }
 
-    /// A member owns nothing for a while.
+    /// Drains a member for a while.
     pub(super) async fn drain(&mut self) -> anyhow::Result<Made> {
         let host = &self.world.member(self.victim).host;
         let helper = self.world.member(self.helper());
@@ -26,7 +26,7 @@ impl Scene<'_> {
         };
         let drained = order("drain").await;
         if !matches!(drained, Ok((200, _))) {
-            // It may hold all the same.
+            // The drain may have taken effect despite the error.
             order("undrain").await.ok();
             return Ok(Made::No(format!("{drained:?}")));
         }
@@ -40,7 +40,7 @@ impl Scene<'_> {
         anyhow::bail!("{host} could not be undrained")
     }
 
-    /// A member leaves for good, and another one joins under its name.
+    /// Makes a member leave the cluster, and a new member join under its name.
     pub(super) async fn leave(&mut self) -> anyhow::Result<Made> {
         if !self.settled(5000).await {
             return Ok(Made::No("not every member is up".to_owned()));
@@ -52,7 +52,7 @@ impl Scene<'_> {
             return Ok(Made::No(format!("{left:?}")));
         }
         victim.spoil();
-        // It finishes its running flows first, and looks like a member until then.
+        // The member finishes its running flows first, and appears as a member until then.
         let deadline = self.world.now() + LEAVE_LIMIT_MS;
         while victim.id().is_ok_and(|id| id == process) {
             anyhow::ensure!(self.world.now() < deadline, "{} did not leave", victim.host);
@@ -64,8 +64,9 @@ impl Scene<'_> {
         Ok(Made::Yes(format!("back: {back}")))
     }
 
-    /// Some members go to the next version and back, or all go there. Then the cluster uses what only that version can do, and
-    /// the older one must refuse to start and leave everything as it is.
+    /// Upgrades some members and rolls them back, or upgrades all members. After a full upgrade the
+    /// cluster uses features of the next version, so the older version must refuse to start and
+    /// must change nothing.
     pub(super) async fn upgrade(&mut self) -> anyhow::Result<Made> {
         let Some(next) = self.programs.next.clone() else {
             return Ok(Made::No("there is no build of a next version".to_owned()));
@@ -98,7 +99,7 @@ impl Scene<'_> {
         Ok(Made::Yes("all members; one could not go back".to_owned()))
     }
 
-    /// Restarts a member with this program; whether it took part again.
+    /// Restarts a member with this binary. Returns whether all members are up afterwards.
     async fn replace(&self, member: &Member, program: &Path) -> anyhow::Result<bool> {
         member.stop().await?;
         member.install(program.to_owned());

@@ -1,6 +1,7 @@
-//! What goes wrong: a table of faults with their weights, drawn one after another from the seed.
+//! Fault injection: a table of weighted faults, from which the seed picks one after another.
 //!
-//! Each injection draws from a stream of its own, so one that is skipped does not change the later ones.
+//! Each injection has a random stream of its own, so a skipped injection does not change the later
+//! ones.
 
 mod disks;
 mod links;
@@ -50,7 +51,7 @@ impl Fault {
     }
 }
 
-/// How often each is drawn, and its name.
+/// The weight and the name of each fault.
 const FAULTS: &[(u64, Fault, &str)] = &[
     (10, Fault::Kill, "kill"),
     (3, Fault::KillAll, "kill all"),
@@ -80,26 +81,26 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
     FAULTS.iter().map(|(_, _, name)| *name)
 }
 
-/// An injection under way.
+/// The context of one injection.
 struct Scene<'a> {
     world: &'a World,
     programs: &'a Programs,
     rng: Rng,
-    /// The member that suffers.
+    /// The member that the fault targets.
     victim: usize,
-    /// The round, and how many faults of this kind it has seen.
+    /// The seed of the round, and how many faults of this kind the round has had.
     seed: u64,
     before: u64,
 }
 
-/// What came of it, unless something went wrong on the way.
+/// The result of an injection that had no error.
 enum Made {
-    /// It was there; what is worth telling.
+    /// The fault was injected; holds details for the report.
     Yes(String),
     No(String),
 }
 
-/// Makes trouble for as long as the plan says.
+/// Injects faults for the duration given in the plan.
 pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
     let end = world.now() + plan.trouble_ms;
     let wanted = |name: &str| plan.only.is_empty() || plan.only.iter().any(|only| only == name);
@@ -157,7 +158,7 @@ pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
     }
 }
 
-/// The leader more often than the others.
+/// Picks a random member, the leader more often than the others.
 fn victim(world: &World, rng: &mut Rng) -> usize {
     let any = usize::try_from(rng.between(1, world.members.len() as u64)).unwrap_or(1);
     let leads = rng.chance(40);
@@ -199,15 +200,16 @@ impl Scene<'_> {
         }
     }
 
-    /// Waits for so long, drawn from the seed; how long that was.
+    /// Waits for a random time between `low` and `high`, and returns that time.
     async fn hold(&mut self, low: Ms, high: Ms) -> Ms {
         let ms = self.rng.between(low, high);
         pause(ms).await;
         ms
     }
 
-    /// Waits until every member is up again, for faults that cost a member its data: two of them at once may cost the cluster
-    /// what it knows, and that is nobody's bug.
+    /// Waits until every member is up again; returns false after `limit`. Faults that destroy a
+    /// member's data need this, because two of them at once may lose committed data without any bug
+    /// in baton.
     async fn settled(&self, limit: Ms) -> bool {
         let end = self.world.now() + limit;
         while self.world.now() < end {
@@ -220,7 +222,7 @@ impl Scene<'_> {
     }
 }
 
-/// Undoes whatever is left and starts whoever does not run.
+/// Undoes all remaining faults and starts the members that do not run.
 pub(super) async fn end(world: &World) -> anyhow::Result<()> {
     network::heal(world.members.len()).await?;
     for member in &world.members {

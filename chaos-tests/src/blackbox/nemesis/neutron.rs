@@ -9,14 +9,14 @@ use crate::blackbox::world::pause;
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
-/// How long a fitting request is waited for: the first deployment of a round takes 10 s to come.
+/// How long to wait for a matching request: the first deployment of a round starts after 10 s.
 const REQUEST_LIMIT_MS: Ms = 20_000;
 /// The longest pause: time for the rest of a deployment, an undeployment and the next deployment.
 const PAUSE_LIMIT_MS: Ms = 30_000;
 
 impl Scene<'_> {
-    /// Neutron holds a request back, and its sender is paused. The request is carried out when
-    /// another conductor has moved the machine on.
+    /// Makes Neutron hold a request back, and pauses its sender. The request is executed after
+    /// another conductor has continued with the machine.
     pub(super) async fn late_network_request(&mut self) -> anyhow::Result<Made> {
         let holds = [(true, TENANT), (true, TENANT), (true, ""), (false, TENANT)];
         let (binds, network) = self.rng.pick(&holds).copied().unwrap_or(holds[0]);
@@ -37,7 +37,8 @@ impl Scene<'_> {
         })
     }
 
-    /// For how long the sender of the held request was paused; `None` if there is none.
+    /// Waits for a held request and pauses its sender. Returns the length of the pause, or `None`
+    /// if no request came.
     async fn pause_sender(&mut self) -> anyhow::Result<Option<Ms>> {
         let deadline = self.world.now() + REQUEST_LIMIT_MS;
         let held = loop {

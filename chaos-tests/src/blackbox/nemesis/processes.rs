@@ -1,4 +1,5 @@
-//! Faults of processes and their surroundings: ends, pauses, clocks, file descriptors, and plugs that are pulled.
+//! Faults of processes and their environment: kills, pauses, clock jumps, file descriptor limits,
+//! and machines that are switched by hand.
 
 use super::{Made, Scene};
 use crate::blackbox::clients::perform;
@@ -18,7 +19,7 @@ impl Scene<'_> {
         Ok(Made::Yes(format!("started again after {away} ms")))
     }
 
-    /// A power cut of everything.
+    /// Kills all members at once and restarts them.
     pub(super) async fn kill_all(&mut self) -> anyhow::Result<Made> {
         for member in &self.world.members {
             member.kill().await?;
@@ -28,7 +29,7 @@ impl Scene<'_> {
         Ok(Made::Yes(format!("started again after {away} ms")))
     }
 
-    /// Everybody is stopped in order, one after another, and started again.
+    /// Stops all members gracefully, one after another, and restarts them.
     pub(super) async fn restart_all(&mut self) -> anyhow::Result<Made> {
         for member in &self.world.members {
             member.stop().await?;
@@ -42,7 +43,8 @@ impl Scene<'_> {
         members.try_for_each(|member| member.start(&Handicap::default()))
     }
 
-    /// SIGSTOP and SIGCONT: the process finds its clock ahead and has noticed nothing.
+    /// Pauses the process with SIGSTOP and SIGCONT, so that time passes without the process
+    /// noticing.
     pub(super) async fn pause(&mut self) -> anyhow::Result<Made> {
         let victim = self.world.member(self.victim);
         if !victim.is_running() {
@@ -54,8 +56,8 @@ impl Scene<'_> {
         Ok(Made::Yes(format!("for {away} ms")))
     }
 
-    /// A process is stopped between its last look at its lease and the packet of a power command, and goes on when others have
-    /// taken over.
+    /// Pauses a process between its last lease check and the sending of a power command. The
+    /// process resumes after other members have taken over.
     pub(super) async fn late_command(&mut self) -> anyhow::Result<Made> {
         let victim = self.world.member(self.victim);
         let (hold, reached) = (victim.fault(HOLD), victim.fault("hold.reached"));
@@ -77,7 +79,7 @@ impl Scene<'_> {
         made
     }
 
-    /// A machine that the victim owns, and the power state that it does not have.
+    /// Returns a node that the victim owns, and the opposite of its current power state.
     fn own_machine(&self) -> Option<(String, &'static str)> {
         let records = self.world.records();
         let mut views = records.views.iter().rev();
@@ -116,7 +118,7 @@ impl Scene<'_> {
         Ok(Made::Yes(format!("{max} file descriptors")))
     }
 
-    /// Somebody switches a machine by hand.
+    /// Switches a machine on or off, bypassing baton.
     pub(super) async fn plug(&mut self) -> anyhow::Result<Made> {
         let Some(machine) = self.rng.pick(&self.world.services.machines).cloned() else {
             return Ok(Made::No("there are no machines".to_owned()));

@@ -1,4 +1,5 @@
-//! What a run leaves: some words on standard output, `report.html` for people and `summary.json` for programs.
+//! The output of a run: a summary on standard output, `report.html` for people and `summary.json`
+//! for programs.
 
 mod flow_log;
 mod timeline;
@@ -14,9 +15,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-/// The page for people.
+/// The file name of the HTML report.
 pub(super) const PAGE: &str = "report.html";
-/// The page around the rounds.
+/// The HTML template into which the rounds are inserted.
 const FRAME: &str = include_str!("frame.html");
 
 /// The rounds so far.
@@ -41,7 +42,7 @@ impl Run {
         self.is_broken
     }
 
-    /// Adds a round and writes both files anew, so that they are there however the run ends.
+    /// Adds a round and rewrites both files, so that they exist however the run ends.
     pub(super) fn add(&mut self, round: &Round) -> anyhow::Result<()> {
         self.is_broken |= !round.violations.is_empty();
         self.rounds.push(summary(round));
@@ -181,7 +182,7 @@ fn summary(round: &Round) -> Value {
     })
 }
 
-/// The round in some lines.
+/// Returns the summary of a round for standard output.
 pub(super) fn words(round: &Round) -> String {
     let counts = |all: Vec<(String, u64)>| {
         let parts: Vec<String> = all.iter().map(|(name, n)| format!("{n} {name}")).collect();

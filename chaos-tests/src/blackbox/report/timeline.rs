@@ -1,12 +1,12 @@
-//! A round as a section of the page, with its timeline drawn: what went wrong with whom, who led, who owned how much, how old
-//! the oldest power state was.
+//! Renders a round as a section of the HTML report. Its timeline shows the faults of each member,
+//! the leader, the number of nodes per member, and the age of the oldest power state.
 
 use super::super::history::{Ms, Seconds};
 use super::super::round::Round;
 use super::super::world::{Outcome, Sample};
 use std::fmt::Write as _;
 
-/// The drawing is so wide, with this much at its left for names.
+/// The width of the drawing, and of its left margin for labels.
 const WIDTH: u64 = 1000;
 const LEFT: u64 = 70;
 /// The height of a lane.
@@ -14,7 +14,7 @@ const LANE: u64 = 18;
 /// The height of the two curves.
 const CURVE: u64 = 50;
 
-/// Text in HTML.
+/// Escapes text for HTML.
 fn safe(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
@@ -74,7 +74,7 @@ pub(super) fn section(round: &Round) -> String {
     out
 }
 
-/// Where a moment is.
+/// Returns the x coordinate of a time.
 fn x(round: &Round, at: Ms) -> u64 {
     LEFT + at.min(round.end_ms) * (WIDTH - LEFT) / round.end_ms.max(1)
 }
@@ -140,7 +140,7 @@ fn draw(round: &Round, out: &mut String) {
     out.push_str("</svg>\n");
 }
 
-/// Leader, ownership and staleness, as the members showed them in turns.
+/// Draws leader, ownership and staleness from the samples of all members.
 fn samples(round: &Round, top: u64, out: &mut String) {
     let mut shown: Vec<&Sample> = round.records.samples.iter().collect();
     shown.sort_by_key(|sample| sample.at);
@@ -180,7 +180,7 @@ fn samples(round: &Round, top: u64, out: &mut String) {
     );
 }
 
-/// Everything that happened, in words.
+/// Renders all injections and events as a table.
 fn table(round: &Round, out: &mut String) {
     let mut rows: Vec<(Ms, String, String)> = Vec::new();
     for injection in &round.records.injections {

@@ -1,4 +1,4 @@
-//! The kinds of trouble, how often each is drawn, and how it is made and ended.
+//! The kinds of faults, their probabilities, and how each is injected and undone.
 
 use super::{Temper, Undo};
 use crate::flows::Breakpoint;
@@ -6,10 +6,11 @@ use crate::rng::Rng;
 use crate::world::World;
 use crate::world::net::Host;
 
-/// How long a dead conductor stays away, in milliseconds. From a service manager's restart to a reboot.
+/// How long a dead conductor stays away, in milliseconds. From a service manager's restart to a
+/// reboot.
 const AWAY_MS: (u64, u64) = (200, 5000);
 
-/// How long a process is stopped: from a blink to well beyond a session.
+/// How long a process is paused: from very briefly to well beyond the lifetime of a session.
 const PAUSE_MS: (u64, u64) = (50, 5000);
 
 /// How long the network is cut.
@@ -18,49 +19,50 @@ const CUT_MS: (u64, u64) = (100, 6000);
 /// How long a BMC is silent, or out of reach.
 const SILENT_MS: (u64, u64) = (500, 8000);
 
-/// How long a conductor is drained: through restarts of it.
+/// How long a conductor is drained: long enough to span its restarts.
 const DRAIN_MS: (u64, u64) = (300, 9000);
 
-/// How long a conductor is paused at a breakpoint: from a takeover to beyond the end of the flow and
-/// the first repair.
+/// How long a conductor is paused at a breakpoint: from a takeover to beyond the end of the flow
+/// and the first repair.
 const BREAKPOINT_MS: (u64, u64) = (2000, 20_000);
 
-/// One trouble.
+/// One fault, with its parameters.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Injection {
     /// `kill -9`, and a start after a while.
     Kill {
-        /// Whom.
+        /// The host whose process is killed.
         host: Host,
-        /// For how long.
+        /// The time until the restart.
         away_ms: u64,
     },
-    /// Hosts lose their power, and with it what they had not synced but for some oldest writes.
+    /// Hosts lose their power, and with it their unsynced writes except for some of the oldest.
     PowerCut {
-        /// Who, for how long, and how many of the unsynced writes survive (in percent).
+        /// For each host: the host, its downtime, and the percentage of its unsynced writes that
+        /// survive.
         hosts: Vec<(Host, u64, u64)>,
     },
     /// `SIGSTOP` and `SIGCONT`.
     Pause {
-        /// Whom.
+        /// The host whose process is paused.
         host: Host,
-        /// For how long.
+        /// The duration of the pause.
         for_ms: u64,
     },
     /// Some directions of the network carry nothing.
     Cut {
-        /// Which.
+        /// The affected links, as sender and receiver.
         links: Vec<(Host, Host)>,
-        /// For how long.
+        /// The duration of the partition.
         for_ms: u64,
     },
     /// One host's network is slow.
     Slow {
-        /// Which directions.
+        /// The affected links, as sender and receiver.
         links: Vec<(Host, Host)>,
-        /// By how much.
+        /// The added delay.
         by_ms: u64,
-        /// For how long.
+        /// The duration of the fault.
         for_ms: u64,
     },
     /// Somebody presses a machine's button.
@@ -68,87 +70,87 @@ pub enum Injection {
         /// The machine's BMC.
         address: Box<str>,
     },
-    /// A BMC answers nothing.
+    /// A BMC stops responding.
     Silence {
-        /// Which.
+        /// The address of the BMC.
         address: Box<str>,
-        /// For how long.
+        /// The duration of the fault.
         for_ms: u64,
     },
     /// An operator drains a conductor for a while.
     Drain {
-        /// Which.
+        /// The host to drain.
         host: Host,
-        /// For how long.
+        /// The duration of the drain.
         for_ms: u64,
     },
-    /// A disk has no room.
+    /// A disk is full.
     DiskFull {
-        /// Whose.
+        /// The host of the disk.
         host: Host,
-        /// For how long.
+        /// The duration of the fault.
         for_ms: u64,
     },
     /// The next sync of a disk fails.
     FailSync {
-        /// Whose.
+        /// The host of the disk.
         host: Host,
     },
     /// A conductor dies and its disk is lost; it comes back with an empty one.
     LoseDisk {
-        /// Which.
+        /// The host that loses its disk.
         host: Host,
-        /// For how long it is away.
+        /// The time until the restart.
         away_ms: u64,
     },
-    /// The compute service hears nobody.
+    /// The compute service drops or rejects all requests.
     ComputeDown {
-        /// For how long.
+        /// The duration of the fault.
         for_ms: u64,
     },
-    /// The compute service takes seconds.
+    /// The compute service takes seconds to respond.
     ComputeSlow {
-        /// For how long.
+        /// The duration of the fault.
         for_ms: u64,
     },
     /// An operator moves the leadership.
     HandOver {
-        /// To whom.
+        /// The host of the new leader.
         to: Host,
     },
-    /// An operator removes a conductor by force, though it lives. It comes back as a new member.
+    /// An operator removes a running conductor by force. The conductor comes back as a new member.
     Remove {
-        /// Which.
+        /// The host of the conductor.
         host: Host,
     },
     /// The next conductor that reaches a point of a flow is paused there.
     PauseAt {
-        /// Where.
+        /// The point at which the conductor is paused.
         point: Breakpoint,
-        /// For how long.
+        /// The duration of the pause.
         for_ms: u64,
     },
     /// A conductor reaches no BMC, and no deploy agent.
     NoBmcs {
-        /// Which.
+        /// The host that is cut off.
         host: Host,
-        /// For how long.
+        /// The duration of the fault.
         for_ms: u64,
     },
 }
 
 impl Injection {
-    /// Draws one that might fit.
+    /// Picks a random fault. It may turn out not to be applicable.
     pub fn draw(world: &World, temper: Temper, chance: &mut Rng) -> Self {
         let hosts = world.hosts();
         let any = |chance: &mut Rng| chance.pick(&hosts).copied().unwrap_or(1);
-        // Half of all trouble hits whoever leads.
+        // Half of all faults target the leader.
         let victim = |chance: &mut Rng| {
             let leader = world.leader().filter(|_| chance.chance(50));
             leader.unwrap_or_else(|| any(chance))
         };
         let span = |chance: &mut Rng, (low, high): (u64, u64)| {
-            // Short ones are as likely as long ones, whatever the scale.
+            // Drawing the upper bound first makes short durations more likely.
             let scale = chance.between(low, high);
             chance.between(low, scale)
         };
@@ -169,7 +171,7 @@ impl Injection {
         bmcs.extend(addresses.iter().cloned());
         let kind = match temper {
             Temper::Mixed => chance.below(151),
-            // Pauses and cuts, and machines to work on.
+            // Only pauses, partitions, button presses (which cause work) and leadership transfers.
             Temper::Isolating => *chance.pick(&[26, 44, 44, 68, 136]).unwrap_or(&44),
         };
         match kind {
@@ -241,7 +243,8 @@ impl Injection {
         }
     }
 
-    /// Makes it; how and after how long it ends.
+    /// Injects the fault. Returns its undo actions with their delays, or the reason why the fault
+    /// is not applicable.
     pub(super) fn apply(&self, world: &mut World) -> Result<Vec<(u64, Undo)>, &'static str> {
         match self {
             Self::Kill { host, away_ms } => {
@@ -358,7 +361,8 @@ fn both_ways(hosts: &[Host], host: Host) -> Vec<(Host, Host)> {
         .collect()
 }
 
-/// One host alone, one direction deaf, or one pair that no longer meets (a bridge over the third).
+/// Returns the links to cut: all links of `host`, all its links in one direction, or the links
+/// between `host` and one peer, so that only a third host reaches both.
 fn cut(hosts: &[Host], host: Host, chance: &mut Rng) -> Vec<(Host, Host)> {
     let all = both_ways(hosts, host);
     match chance.below(10) {

@@ -1,7 +1,8 @@
-//! The nemesis: what goes wrong, when, and for how long.
+//! The nemesis decides which faults happen, when, and for how long.
 //!
-//! It draws an injection after each pause, and notes how to undo it. One injection may overlap another; what does not fit
-//! (killing what is dead) is skipped and said so. [`Nemesis::heal`] undoes everything that is still undone.
+//! After each pause it picks a random injection and schedules its undo actions. Injections may
+//! overlap. An injection that is not applicable, such as killing a dead process, is skipped and
+//! traced. [`Nemesis::heal`] undoes all faults that are still active.
 
 mod inject;
 mod words;
@@ -20,18 +21,18 @@ use std::fmt;
 /// Between two injections, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2500);
 
-/// How an injection ends.
+/// An action that ends an injected fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Undo {
     /// Start this host's conductor.
     Start(Host),
     /// Let this host's process go on.
     Resume(Host),
-    /// Join these directions of the network.
+    /// Reconnect these links.
     Join(Vec<(Host, Host)>),
-    /// These directions are as fast as before.
+    /// Remove the added delay from these links.
     Faster(Vec<(Host, Host)>),
-    /// This BMC answers again.
+    /// This BMC responds again.
     Speak(Box<str>),
     /// This host reaches the BMCs again.
     ReachBmcs(Host),
@@ -54,7 +55,7 @@ impl fmt::Display for Temper {
     }
 }
 
-/// See the module.
+/// The fault injector of the simulation.
 pub struct Nemesis {
     chance: Rng,
     trace: Trace,
@@ -66,7 +67,7 @@ pub struct Nemesis {
 }
 
 impl Nemesis {
-    /// A nemesis that sleeps.
+    /// Creates a nemesis that injects nothing until `enable` is called.
     #[must_use]
     pub fn new(chance: Rng, trace: Trace) -> Self {
         Self {
@@ -79,13 +80,13 @@ impl Nemesis {
         }
     }
 
-    /// From now on things go wrong.
+    /// Starts injecting faults.
     pub fn wake(&mut self, now: u64, temper: Temper) {
         self.awake = Some(temper);
         self.next_at = now + self.chance.between(PAUSE_MS.0, PAUSE_MS.1);
     }
 
-    /// Undoes what is due and makes what is due.
+    /// Runs the undo actions and the injection that are due.
     pub(crate) fn step(world: &mut World) {
         let now = world.now();
         world.nemesis.undo.advance(now);
@@ -107,7 +108,7 @@ impl Nemesis {
         }
     }
 
-    /// Makes an injection now.
+    /// Injects a fault now, or traces why it is skipped.
     pub fn make(world: &mut World, injection: &Injection) {
         match injection.apply(world) {
             Ok(undo) => {
@@ -130,7 +131,7 @@ impl Nemesis {
         }
     }
 
-    /// Falls asleep and undoes everything.
+    /// Stops injecting faults and undoes all active ones.
     pub fn heal(world: &mut World) {
         world.nemesis.awake = None;
         world.fleet().clear_breakpoints();

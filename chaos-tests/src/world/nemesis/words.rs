@@ -1,4 +1,4 @@
-//! The kinds of trouble in words, for the trace and for counting.
+//! Descriptions and names of faults, for the trace and for counting.
 
 use super::Injection;
 use crate::flows::Breakpoint;

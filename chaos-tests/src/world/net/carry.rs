@@ -1,4 +1,4 @@
-//! What is under way between hosts, and what becomes of it when it arrives.
+//! The packets in flight between hosts, and their delivery.
 
 use super::Host;
 use crate::rng::Rng;
@@ -11,7 +11,8 @@ use std::task::Waker;
 /// Usual delay in one direction, in milliseconds.
 const DELAY_MS: (u64, u64) = (1, 3);
 
-/// One segment in two hundred is lost and repeated; the repetition comes this much later (Linux's least RTO is 200 ms).
+/// One segment in two hundred is lost and retransmitted after `REPEATED_AFTER_MS` (Linux's minimum
+/// RTO is 200 ms).
 const LOST_ONE_IN: u64 = 200;
 const REPEATED_AFTER_MS: (u64, u64) = (200, 450);
 
@@ -22,7 +23,7 @@ pub(super) struct Inner {
     pub(super) pipes: BTreeMap<u64, Pipe>,
     pub(super) doors: BTreeMap<String, Door>,
     pub(super) numbers: u64,
-    /// Hosts with power; one without answers nothing.
+    /// Hosts with power. A host without power drops all packets.
     pub(super) powered: BTreeSet<Host>,
     pub(super) wake: Vec<Waker>,
     pub(super) carried: u64,
@@ -49,7 +50,7 @@ pub(super) enum What {
     Finished {
         pipe: u64,
     },
-    /// The receiver of `read` and writer of `write` learns that the connection is gone.
+    /// Resets the connection for the side that reads the pipe `read` and writes the pipe `write`.
     Reset {
         read: u64,
         write: u64,
@@ -78,7 +79,7 @@ pub(super) struct Pipe {
     pub(super) reset: bool,
     /// The reading end is gone: closed, or its process was killed.
     pub(super) deaf: bool,
-    /// The writing process was killed; what is left of it sends nothing more.
+    /// The writing process was killed, so its remaining handles send nothing more.
     pub(super) dead: bool,
     pub(super) reader: Option<Waker>,
     pub(super) writer: Option<Waker>,
@@ -130,7 +131,7 @@ impl Inner {
         })
     }
 
-    /// Sends, to arrive not before `not_before`; when it is due.
+    /// Sends a packet that arrives no earlier than `not_before`. Returns its arrival time.
     pub(super) fn send(&mut self, from: Host, to: Host, what: What, not_before: u64) -> u64 {
         let now = self.due.now();
         let link = self.link(from, to);
@@ -162,7 +163,7 @@ impl Inner {
                     return;
                 };
                 if open.deaf {
-                    // Nobody reads there any more: the writer is told so.
+                    // The reading end is closed, so send the writer a reset.
                     let (read, write) = (open.back, pipe);
                     if !open.dead {
                         self.send(to, from, What::Reset { read, write }, 0);
@@ -193,7 +194,7 @@ impl Inner {
             }
             What::Answered { slot, outcome } => {
                 if Arc::strong_count(&slot) == 1 {
-                    // Whoever dialled has given up.
+                    // The caller has abandoned the connection attempt.
                     if let Ok((read, write)) = outcome {
                         self.send(from, to, What::Reset { read, write }, 0);
                         self.send(

@@ -1,8 +1,10 @@
-//! The simulated network between conductors: connections that carry bytes in order, with delays, cuts and lost hosts.
+//! The simulated network between conductors: connections that carry bytes in order, with delays,
+//! partitions and host failures.
 //!
-//! It behaves as TCP does towards its users. A cut loses nothing: what was sent arrives once the cut has healed, since
-//! a real sender would repeat it. A killed process resets its connections; a host without power is silent, and resets
-//! what it is sent once it is back. Everything due is delivered between two ticks, in the order of time and sequence.
+//! To its users it behaves like TCP. A partition loses nothing: the data arrives once the link is
+//! restored, since a real sender would retransmit it. A killed process resets its connections. A
+//! host without power is silent, and responds with a reset once it is back. All due packets are
+//! delivered between two ticks, ordered by time and sequence.
 
 mod carry;
 #[cfg(test)]
@@ -19,14 +21,15 @@ use tokio::io::ReadBuf;
 /// A conductor's host; its number is the conductor's id.
 pub type Host = u64;
 
-/// Bytes under way or unread in one direction; then the writer waits. Four parts of a snapshot.
+/// The most bytes that may be in flight or unread in one direction before the writer blocks. That
+/// is four parts of a snapshot.
 const WINDOW_BYTES: usize = 4 << 20;
 
-/// The network. Clones are the same one.
+/// The simulated network. Clones share their state.
 #[derive(Clone)]
 pub struct Net(Arc<Mutex<Inner>>);
 
-/// A connection being made.
+/// A connection attempt in progress.
 pub struct Connecting(Slot);
 
 impl Connecting {
@@ -85,9 +88,10 @@ impl Net {
         self.inner().carried
     }
 
-    // --- Faults -------------------------------------------------------------------------------------
+    // ---
+    // Faults -------------------------------------------------------------------------------------
 
-    /// A host has power, or none.
+    /// Switches the power of a host on or off.
     pub fn set_power(&self, host: Host, on: bool) {
         let mut inner = self.inner();
         if on {
@@ -97,7 +101,8 @@ impl Net {
         }
     }
 
-    /// The process on `host` is gone. If `loud`, its system resets its connections at once.
+    /// Closes the listeners and connections of a killed process. With `sends_resets`, the peers get
+    /// a reset immediately; otherwise they notice nothing.
     pub fn kill(&self, host: Host, loud: bool) {
         let mut inner = self.inner();
         inner.doors.retain(|_, door| door.host != host);
@@ -120,7 +125,8 @@ impl Net {
         }
     }
 
-    /// Cuts or joins one direction. What was sent into a cut arrives after it.
+    /// Cuts or restores one direction of a link. Packets that were sent during the cut arrive
+    /// afterwards.
     pub fn set_cut(&self, from: Host, to: Host, cut: bool) {
         let mut inner = self.inner();
         let link = inner.link(from, to);
@@ -128,7 +134,7 @@ impl Net {
         if !cut {
             let held = std::mem::take(&mut link.held);
             for event in held {
-                // Before anything that is sent after it.
+                // Due immediately, so that it arrives before any later packet.
                 inner.due.send(0, event);
             }
         }
@@ -139,7 +145,8 @@ impl Net {
         self.inner().link(from, to).slower_ms = slower_ms;
     }
 
-    // --- Connections --------------------------------------------------------------------------------
+    // ---
+    // Connections --------------------------------------------------------------------------------
 
     pub(super) fn connect(&self, from: Host, address: &str) -> Connecting {
         let slot = Slot::default();

@@ -1,9 +1,9 @@
-//! The network as TCP's users know it.
+//! Tests that the simulated network behaves like TCP.
 
 use super::*;
 use std::task::Waker;
 
-/// A connection from host 1 to host 2: what each end reads from and writes to.
+/// Connects host 1 to host 2. Returns the pipes that each end reads from and writes to.
 fn connected(net: &Net) -> ((u64, u64), (u64, u64)) {
     let mut cx = Context::from_waker(Waker::noop());
     let address = address_of(2);
@@ -32,7 +32,7 @@ fn write(net: &Net, pipe: u64, bytes: &[u8]) -> io::Result<usize> {
     }
 }
 
-/// What can be read now; `None` if nothing can.
+/// Returns the bytes that can be read now; `None` if the read would block.
 fn read(net: &Net, pipe: u64) -> Option<io::Result<Vec<u8>>> {
     let mut room = [0; 64];
     let mut buf = ReadBuf::new(&mut room);
@@ -73,7 +73,7 @@ fn a_killed_process_resets_its_connections_and_a_dark_host_does_not() {
             assert!(read(&net, inbox).is_none(), "a dark host answered");
             net.set_power(2, true);
             write(&net, out, b"anybody?").unwrap();
-            // There, and the answer back.
+            // One delivery for the data, and one for the reset that comes back.
             net.deliver(3000);
             net.deliver(4000);
             assert!(read(&net, inbox).unwrap().is_err());

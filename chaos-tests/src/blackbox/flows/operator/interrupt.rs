@@ -1,4 +1,4 @@
-//! What an operator does to a running flow: abort it, break its lock, or set maintenance.
+//! Interruptions of a running flow: the operator aborts it, breaks its lock, or sets maintenance.
 
 use super::{Operator, REST_LIMIT_MS};
 use crate::blackbox::flows::{Flow, Interruption, Kind, is_final, state};
@@ -6,9 +6,11 @@ use crate::blackbox::history::Ms;
 use crate::blackbox::http::{Answer, Lost};
 use serde_json::{Value, json};
 
-/// What baton shows while it waits for the result of a job whose task it has not recorded.
+/// The text in `waiting_for` while baton waits for the result of a job whose task it has not
+/// recorded.
 const LOST_JOB: &str = "the response to the command was lost";
-/// How long that is watched. If the BMC got a RAID job, its result shows within 2 s.
+/// How long the operator tolerates that text. If the BMC got a RAID job, its result appears within
+/// 2 s.
 const LOST_JOB_MS: Ms = 10_000;
 /// The reason for maintenance and broken locks.
 const REASON: &str = "chaos";
@@ -20,15 +22,15 @@ enum Action {
     Maintenance,
 }
 
-/// What is still to be done to a flow.
+/// The pending interruption of a flow.
 #[derive(Default)]
 pub(super) struct Plan {
     action: Option<Action>,
-    /// From when it is tried; in a flow with jobs, also not before one runs.
+    /// The earliest time of the interruption. In a flow with jobs, it also waits until a job runs.
     at: Ms,
     /// When the maintenance is to end.
     maintenance_until: Ms,
-    /// Since when baton says [`LOST_JOB`].
+    /// Since when baton has reported [`LOST_JOB`].
     lost_since: Option<Ms>,
 }
 
@@ -38,10 +40,11 @@ const fn is_refused(answer: &Answer) -> bool {
 }
 
 impl Operator<'_> {
-    /// A third of the flows are interrupted, unless a late request waits for them.
+    /// Plans the interruption of a flow. A third of the flows are interrupted, but none while a
+    /// request for the machine is held back.
     pub(super) fn plan(&mut self, kind: Kind) -> Plan {
         let (actions, delay_max): (&[Action], _) = if kind.has_jobs() {
-            // These never wait, so they cannot be aborted.
+            // Flows with jobs never enter a waiting state, so they cannot be aborted.
             (
                 &[Action::BreakLock, Action::BreakLock, Action::Maintenance],
                 0,
@@ -61,7 +64,7 @@ impl Operator<'_> {
         }
     }
 
-    /// Does what is due in a flow that is not at rest.
+    /// Performs the actions of `plan` that are due in a running flow.
     pub(super) async fn interfere(
         &mut self,
         flow: &mut Flow,
@@ -133,7 +136,7 @@ impl Operator<'_> {
         ))
     }
 
-    /// Whether baton has been waiting for a job of which it does not know whether it was sent.
+    /// Whether baton has been waiting too long for a job that may never have reached the BMC.
     async fn has_lost_job(&self, plan: &mut Plan) -> bool {
         let path = format!("/admin/v1/nodes/{}", self.node.name);
         let shown = self.member().admin(&path).await.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What an operator does before a flow, and the request that starts it.
+//! The operator's preparations for a flow, and the request that starts it.
 
 use super::{BOOT_MS, Operator, POLL_MS, UNKNOWN_MS};
 use crate::blackbox::flows::{Kind, is_at_rest};
@@ -15,7 +15,7 @@ fn step(interface: &str, step: &str, args: Value) -> Value {
 }
 
 impl Operator<'_> {
-    /// The body of the request; `None` if something that the flow needs could not be done.
+    /// Prepares a flow and returns the body of its request; `None` if a preparation failed.
     pub(super) async fn prepare(&mut self, kind: Kind) -> anyhow::Result<Option<Value>> {
         self.count += 1;
         let is_ready = match kind {
@@ -60,7 +60,8 @@ impl Operator<'_> {
         self.succeeds("PATCH", "", &patch).await
     }
 
-    /// A step with a version that no other flow has, so that each job can be told from all others.
+    /// Returns a step with a firmware version that no other flow uses, so that each job is
+    /// distinguishable.
     fn firmware_step(&mut self) -> anyhow::Result<Value> {
         let parts = [("bios", "bios"), ("bmc", "bmc"), ("nic:1", "nic")];
         let (component, part) = self.rng.pick(&parts).copied().unwrap_or(parts[0]);
@@ -104,7 +105,8 @@ impl Operator<'_> {
                 .await
     }
 
-    /// Only a machine that runs its own system is adopted. Whether it does now.
+    /// Boots the machine from its disk if it is off, because only a machine that runs its own
+    /// system is adopted. Returns whether the machine now runs from its disk.
     async fn start_from_disk(&mut self) -> anyhow::Result<bool> {
         let journal = self.journal().await?;
         if journal.runs_from() == Some(Device::Disk) {
