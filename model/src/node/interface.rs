@@ -1,4 +1,4 @@
-//! What goes into the node core and what comes out of it: context, inputs, effects, notes.
+//! The inputs and outputs of the node core: context, inputs, effects and log events.
 
 use super::early_end::Environment;
 use super::held::HoldReason;
@@ -22,44 +22,48 @@ use crate::port::node::{NodeAnswer, NodeError, NodeRequest, Reach};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What holds while one input is handled.
+/// The facts outside the node record that the core needs in order to handle one input.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
-    /// Monotonic now.
+    /// The current monotonic time.
     pub now: Mono,
-    /// Wall now, for labels.
+    /// The current wall-clock time, for timestamps.
     pub wall: WallMs,
     /// The feature level of the cluster.
     pub level: u32,
-    /// Until when this conductor may act on the node. Past it nothing is sent to a BMC.
+    /// When this conductor's right to act on the node expires. No command is sent to the BMC after
+    /// that.
     pub lease_until: Mono,
-    /// Whether this conductor owns the node now. A holder that does not finishes its work and begins nothing new.
+    /// Whether this conductor owns the node now. A lock holder that is no longer the owner finishes
+    /// its work and starts nothing new.
     pub is_owner: bool,
-    /// Whether the node's open intent is held by another conductor that lives. It finishes its work; nobody claims it.
+    /// Whether another live conductor holds the node's open intent. That conductor finishes the
+    /// work, so the intent must not be claimed.
     pub other_holds: bool,
     /// Whether nodes without a power supply of their own have this one as their parent.
     pub has_children: bool,
-    /// Whether its parent or one of its children has a firmware update.
+    /// Whether the node's parent or one of its children has a firmware update in progress.
     pub relative_flashes: bool,
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
-    /// The turn of its queued power change.
+    /// The position of the node's queued power change in its queue.
     pub turn: Option<Turn>,
-    /// How long machines like this one usually take until their deploy agent calls, if that is known.
+    /// How long similar machines usually take until the first heartbeat of their deploy agent, if
+    /// known.
     pub usual_boot: Option<Duration>,
-    /// The objects that the work at hand reads: the [inputs](crate::inspection::report::inputs) of an inspection, the runbook of
-    /// automated cleaning.
+    /// The objects that the current work reads: the [inputs](crate::inspection::report::inputs) of
+    /// an inspection, or the runbook of automated cleaning.
     pub written: &'a [Arc<Object>],
-    /// The options.
+    /// The configuration options that affect nodes.
     pub knobs: &'a Knobs,
-    /// The name of this conductor, for texts.
+    /// The name of this conductor.
     pub host: &'a str,
-    /// Random bits, other ones each time.
+    /// Fresh random bits for each input.
     pub chance: Chance,
 }
 
 impl Context<'_> {
-    /// What work that ends early needs to know.
+    /// Returns the part of the context that `early_end` needs.
     pub(super) const fn environment(&self) -> Environment {
         Environment {
             level: self.level,
@@ -67,122 +71,129 @@ impl Context<'_> {
         }
     }
 
-    /// Whether power sync has its safeguards: they are switched on, and the cluster can store holds.
+    /// Whether the safeguards of power sync are active: they are configured, and the cluster's
+    /// feature level can store holds.
     pub(super) const fn has_brake(&self) -> bool {
         self.level >= corrections::LEVEL && self.knobs.safeguards.limit.is_some()
     }
 
-    /// Whether the machine is read and nothing follows from what it says: firmware is written to it or to a relative, or its parent is
-    /// off or in maintenance, and then a child without power, or without an answer, is as it should be.
+    /// Whether power sync may read the machine but must not act on the result. That is the case
+    /// during a firmware update of the node, its parent or a child, and while its parent is off or
+    /// in maintenance: a child that is off or unreachable is expected then.
     pub(super) fn is_only_observed(&self, node: &NodeRecord) -> bool {
-        /// `driver_internal_info` key that says a firmware update runs.
+        /// The key in `driver_internal_info` that marks a running firmware update.
         const FIRMWARE_UPDATE: &str = "\"redfish_fw_updates\"";
         node.driver_internal_info.as_str().contains(FIRMWARE_UPDATE)
             || self.relative_flashes
             || !planted("sync-parents") && self.parent.is_some_and(|parent| !parent.gives_power())
     }
 
-    /// Whether power sync may change the machine's power, or what is recorded of it.
+    /// Whether power sync may change the machine's power state or the recorded one.
     pub(super) fn is_synced(&self, node: &NodeRecord) -> bool {
         node.wants_power_sync() && !self.is_only_observed(node)
     }
 }
 
-/// Who asked, so that the answer finds its way back. Chosen by the actor.
+/// Identifies the caller of a request, so that the actor can route the response. The actor assigns
+/// it.
 pub type Asker = u64;
 
-/// What can happen to a node.
+/// An event that the node core handles.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The timer fired, or somebody wants the schedule to be looked at.
+    /// The timer has fired, or the actor wants the core to check its schedule.
     Wake,
     /// The record was changed by an applied entry.
     Record(Arc<NodeRecord>),
-    /// The answer to [`Effect::Call`].
+    /// The response to [`Effect::Call`].
     Answer {
         /// The call's ticket.
         ticket: Ticket,
-        /// What the machine said, or why it said nothing.
+        /// The response of the BMC or the deploy agent, or the error.
         result: Result<Answer, ReadError>,
         /// How long the BMC took.
         rtt: Duration,
     },
-    /// The answer to [`Effect::SwitchRelatives`].
+    /// The response to [`Effect::SwitchRelatives`].
     Relatives {
-        /// The question's ticket.
+        /// The effect's ticket.
         ticket: Ticket,
-        /// `Ok` once all of them are where they were to be, or which is not and why.
+        /// `Ok` once all nodes have reached the power state; otherwise a message that names the
+        /// failed node and the reason.
         result: Result<(), Box<str>>,
     },
-    /// The answer to [`Effect::Propose`]. The actor hands in the record as applied first.
+    /// The response to [`Effect::Propose`]. The actor delivers the updated record before this
+    /// input.
     Proposed {
         /// The proposal's ticket.
         ticket: Ticket,
-        /// What came of it.
+        /// The reply of `apply`, or the error of the proposal.
         result: Result<Reply, ProposeError>,
     },
-    /// The answer to [`Effect::Probe`].
+    /// The response to [`Effect::Probe`].
     Probed {
         /// The probe's ticket.
         ticket: Ticket,
         /// `None` if there is no such conductor.
         probed: Option<Probed>,
     },
-    /// A request for work.
+    /// A request for this node.
     Request {
-        /// Who asked.
+        /// The caller that gets the response.
         asker: Asker,
         /// The API request's id.
         id: RequestId,
-        /// What is wanted.
+        /// The requested operation.
         request: NodeRequest,
     },
 }
 
-/// The conductor that is to try the BMC.
+/// Selects the conductor that probes the BMC.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Prober {
-    /// The one at this place of [`others`](crate::ownership::others), counted round and round.
+    /// The conductor at this index of [`others`](crate::ownership::others), modulo its length.
     Other(usize),
-    /// The one of this name.
+    /// The conductor with this name.
     Host(Box<str>),
 }
 
-/// What another conductor has found.
+/// The result of a probe by another conductor.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Probed {
-    /// Its name.
+    /// The name of that conductor.
     pub host: Box<str>,
-    /// How many conductors could have been asked.
+    /// The number of conductors that were available for the probe.
     pub others: usize,
-    /// The result.
+    /// Whether that conductor has reached the BMC.
     pub reach: Reach,
 }
 
-/// Why a question to a BMC got no answer. The text is for `last_error`.
+/// The error of a call to a BMC or a deploy agent. Its message is suitable for `last_error`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// The BMC, or the way to it, failed.
+    /// The BMC, or the connection to it, has failed.
     #[error(transparent)]
     Bmc(#[from] BmcError),
-    /// A breaker answered from memory: nothing was sent this time.
+    /// An open circuit breaker has rejected the call, so nothing was sent.
     #[error("{words}")]
     Barred {
-        /// What the BMC did when it was asked last.
+        /// The error of the last call that was sent.
         last: BmcError,
-        /// The same, and when it is asked again.
+        /// The last error as text, with the time of the next attempt.
         words: Box<str>,
     },
-    /// The deploy agent, or what is done for it, failed.
+    /// The deploy agent, or a service that is called for the deployment, has failed.
     #[error(transparent)]
     Agent(#[from] AgentFailure),
-    /// The pool had no room; nothing was sent and nothing is known of the BMC.
+    /// The sync pool did not accept the call, usually because its queue is full. Nothing was sent,
+    /// so the state of the BMC is unknown.
     #[error("{0}")]
     NoRoom(Box<str>),
 }
 
 impl ReadError {
-    /// The status of the answer to a caller who waits: 400 where the machine cannot do it, else 500 as in Ironic.
+    /// Returns the HTTP status for a waiting caller: 400 if the operation is unsupported or has
+    /// failed for good at the agent, 503 for other agent failures, and otherwise 500 as in Ironic.
     #[must_use]
     pub const fn status(&self) -> u16 {
         match self {
@@ -193,7 +204,8 @@ impl ReadError {
         }
     }
 
-    /// What the BMC did, now or when it was asked last; `None` if that is not what stood in the way.
+    /// Returns the BMC's error, from this call or from the one that opened the circuit breaker;
+    /// `None` if the BMC is not the cause.
     #[must_use]
     pub const fn bmc(&self) -> Option<&BmcError> {
         match self {
@@ -202,7 +214,7 @@ impl ReadError {
         }
     }
 
-    /// Whether time may heal it: the BMC is busy, restarts, or did not answer.
+    /// Whether the error is transient: the BMC is busy, restarts, or did not respond.
     #[must_use]
     pub fn may_pass(&self) -> bool {
         self.bmc()
@@ -222,78 +234,78 @@ impl ReadError {
     }
 }
 
-/// What the actor is to do.
+/// An action that the actor performs for the core.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Say something to the machine, under the present tenure.
+    /// Make a call to the BMC or the deploy agent, under the current epoch.
     Call {
-        /// Comes back with the answer.
+        /// Identifies the response.
         ticket: Ticket,
-        /// What.
+        /// The call to make.
         call: Call,
-        /// Who waits for it.
+        /// The priority in the sync pool.
         priority: Priority,
     },
-    /// Have another conductor try the BMC.
+    /// Let another conductor probe the BMC.
     Probe {
-        /// Comes back with the answer.
+        /// Identifies the response.
         ticket: Ticket,
-        /// Which one.
+        /// The conductor that probes.
         prober: Prober,
         /// Whether work waits for the result.
         is_urgent: bool,
     },
-    /// Switch other machines, and wait until they are there.
+    /// Switch the parent or child nodes, and wait until they have reached the power state.
     SwitchRelatives {
-        /// Comes back with the answer.
+        /// Identifies the response.
         ticket: Ticket,
-        /// Which ones.
+        /// The nodes to switch.
         whom: Relatives,
-        /// The id of the request to each of them.
+        /// The request id to use for each of those nodes.
         id: RequestId,
-        /// What.
+        /// The power change to request.
         request: PowerRequest,
-        /// How long it may take.
+        /// How long the power changes may take.
         limit: Duration,
     },
     /// Propose changes of the record.
     Propose {
-        /// Comes back with the reply.
+        /// Identifies the reply.
         ticket: Ticket,
-        /// The tenure.
+        /// The node's epoch as the core knows it. The proposal is refused if that is outdated.
         epoch: Epoch,
-        /// Refuse if the record moved on.
+        /// If set, the proposal is refused unless the record still has this revision.
         expect: Option<Revision>,
-        /// The changes.
+        /// The changes, which are applied together.
         changes: Vec<NodeChange>,
     },
-    /// Answer a request.
+    /// Respond to a request.
     Answer {
-        /// Who asked.
+        /// The caller from `Input::Request`.
         asker: Asker,
-        /// The answer.
+        /// The result of the request.
         answer: Result<NodeAnswer, NodeError>,
     },
-    /// Be woken at this time, and forget any earlier wish. Emitted last.
+    /// Set the timer to this time, replacing the previous setting. This is always the last effect.
     WakeAt(Mono),
-    /// Forget what is remembered about the BMC: its address or credentials changed.
+    /// Drop all cached state of the BMC, because its address or credentials have changed.
     ForgetBmc,
-    /// Sensors and event log have been read.
+    /// A round of reads of the sensors and the event log has ended.
     Sensed {
-        /// For the metrics.
+        /// The counts to add to the metrics.
         counts: SensorCounts,
-        /// Whether there are new readings for a notification.
+        /// Whether there are new readings to publish in a notification.
         is_to_send: bool,
     },
-    /// Log this.
+    /// Write this event to the process log.
     Note(Note),
 }
 
-/// Something worth a line in the log.
+/// An event for the process log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are the log line's fields")]
 pub enum Note {
-    /// The deploy agent has called after a boot.
+    /// The deploy agent has sent its first heartbeat after a boot.
     Booted {
         took: Duration,
     },
@@ -331,14 +343,14 @@ pub enum Note {
     WorkFailed {
         error: Box<str>,
     },
-    /// The BMC did not take a command, and the work goes on without it.
+    /// An optional command has failed, and the work continues without it.
     GoneWithout {
         command: &'static str,
         error: Box<str>,
     },
     Moved {
         from: ProvisionState,
-        /// None if the node was moved by somebody else, and in several steps at once.
+        /// `None` if the transition was not proposed by this core, and no single verb explains it.
         event: Option<Verb>,
         to: ProvisionState,
     },
@@ -351,7 +363,7 @@ pub enum Note {
     },
     LockRefused {
         purpose: &'static str,
-        /// What it is held for.
+        /// The purpose of the lock that is in the way.
         held_for: Option<&'static str>,
     },
     LockReleased {

@@ -1,4 +1,5 @@
-//! What was done to a machine and seen of it, the last of it: so that nobody has to guess why a node waits.
+//! The most recent actions on a machine and observations of it, which show operators why a node is
+//! waiting.
 
 use super::interface::{Effect, Note};
 use crate::ids::WallMs;
@@ -6,21 +7,22 @@ use crate::machine::{AgentCall, Call};
 use crate::port::node::{FAILED, PRINTS};
 use std::collections::VecDeque;
 
-/// Entries that are kept. A deployment makes some thirty.
+/// The number of entries that are kept. A deployment adds about thirty.
 const ENTRIES_MAX: usize = 64;
 
-/// Longest text for the node's history: some 25 entries.
+/// The maximum length of a summary for the node's history: about 25 entries.
 const SUMMARY_BYTES_MAX: usize = 1500;
 
-/// Things that are seen of a machine side by side: its console, and two files that it fetches.
+/// The number of activities that can be observed at the same time: the console, and two file
+/// downloads.
 const SEEN_TOGETHER: usize = 3;
 
-/// See the module. Its owner keeps it in memory.
+/// Timestamped messages, oldest first. They exist only in the memory of the node's owner.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeTimeline(VecDeque<(WallMs, Box<str>)>);
 
 impl NodeTimeline {
-    /// Adds something, unless it is what was added last.
+    /// Adds a message, unless it equals the last one.
     pub(super) fn add(&mut self, at: WallMs, what: Box<str>) {
         if self.0.back().is_some_and(|(_, last)| *last == what) {
             return;
@@ -31,8 +33,8 @@ impl NodeTimeline {
         self.0.push_back((at, what));
     }
 
-    /// Adds what is seen of the machine. It replaces what was seen of the same thing a moment ago, or slow boots would push out
-    /// everything else.
+    /// Adds an observation of the form `subject: state`. It replaces a recent entry with the same
+    /// subject, so that a slow boot does not push out all other entries.
     pub(super) fn see(&mut self, at: WallMs, what: Box<str>) {
         let thing = what.split_once(": ").map(|(thing, _)| thing);
         let is_same = |(_, known): &(WallMs, Box<str>)| {
@@ -45,7 +47,7 @@ impl NodeTimeline {
         self.add(at, what);
     }
 
-    /// Adds what is done now.
+    /// Adds entries for the commands, agent calls, state transitions and failures among `effects`.
     pub(super) fn note(&mut self, at: WallMs, effects: &[Effect]) {
         for effect in effects {
             let what = match effect {
@@ -69,7 +71,7 @@ impl NodeTimeline {
         }
     }
 
-    /// The last entry with its age, for messages.
+    /// Formats the last entry with its age, for error messages.
     pub(super) fn last(&self, now: WallMs) -> String {
         self.0.back().map_or_else(
             || "no activity from the machine".to_owned(),
@@ -77,7 +79,7 @@ impl NodeTimeline {
         )
     }
 
-    /// What was done and seen since then, in short; `None` if there was nothing.
+    /// Summarizes the entries from `since` on; `None` if there are none.
     pub(super) fn summary(&self, since: WallMs) -> Option<Box<str>> {
         let is_told_elsewhere = |what: &str| {
             let kind = what.split_once(": ").map(|(kind, _)| kind);
@@ -95,7 +97,7 @@ impl NodeTimeline {
         (!summary.is_empty()).then(|| summary.into())
     }
 
-    /// All of it, the oldest first.
+    /// Returns all entries, oldest first.
     pub(super) fn entries(&self) -> Vec<(WallMs, Box<str>)> {
         self.0.iter().cloned().collect()
     }

@@ -9,7 +9,8 @@ use crate::node::ramdisk::{Heartbeat, NO_TOKEN, Ramdisk};
 use crate::port::node::NodeAnswer;
 
 impl NodeCore {
-    /// The agent tells that it is there, or has finished something. What it says again changes nothing.
+    /// Handles a heartbeat, which the agent sends periodically and after it has finished a command.
+    /// A repeated heartbeat does not change the record.
     pub(super) fn on_heartbeat(
         &mut self,
         context: Context<'_>,
@@ -44,7 +45,8 @@ impl NodeCore {
             }
             other => {
                 self.phase = other;
-                // The agent calls again in some seconds; nothing is lost if it had nothing new to say.
+                // The agent sends its next heartbeat in a few seconds. A heartbeat without new data
+                // can be accepted and ignored.
                 return if is_news {
                     Err(Refused::locked(self.record.id, context.host))
                 } else {

@@ -1,4 +1,5 @@
-//! Questions to the BMC besides the power state: a user's, which wait for no lock, and those that the record asks.
+//! Read-only calls to the BMC other than power state reads. They do not take the node's lock. They
+//! serve a user's request, or keep the record up to date.
 
 use super::{Asker, Context, Effect, NodeCore, QUEUE_MAX, ReadError};
 use crate::command::NodeChange;
@@ -11,21 +12,22 @@ use crate::node::{bios, boot};
 use crate::pool::Priority;
 use crate::port::node::{NodeAnswer, NodeError};
 
-/// A question that is under way.
+/// A read-only call that is in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OpenQuestion {
     ticket: Ticket,
-    /// Nobody: it is asked for the record.
+    /// `None` if the call only serves to update the record.
     asker: Option<Asker>,
-    /// It went out with the present credentials, and its answer is not known better.
+    /// Whether the response may still be stored: neither the credentials nor the value being read
+    /// have changed since the call was sent.
     current: bool,
-    /// It is about how the machine boots.
+    /// Whether the call is `ReadBoot`.
     is_boot: bool,
-    /// It is about the registry of the BIOS settings.
+    /// Whether the call is `ReadBiosRegistry`.
     is_registry: bool,
 }
 
-/// Whether a user may ask this, and the node's interfaces can answer.
+/// Checks that users may make this call, and that the node's interfaces support it.
 pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
     let only_redfish = |what| match PowerDriver::of(node) {
         PowerDriver::Redfish => Ok(()),
@@ -61,7 +63,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
 }
 
 impl NodeCore {
-    /// Asks the BMC on behalf of a user, whatever else goes on.
+    /// Makes a read-only call for a user, regardless of the current phase and of the lock.
     pub(super) fn ask_for(
         &mut self,
         context: Context<'_>,
@@ -92,7 +94,8 @@ impl NodeCore {
         out.push(Effect::Answer { asker, answer });
     }
 
-    /// Asks the BMC for the record: how the machine boots, and what the node's interfaces show of its firmware.
+    /// Reads the boot state and the firmware data from the BMC in order to store them in the
+    /// record, if the node's interfaces support that.
     pub(super) fn learn(&mut self, out: &mut Vec<Effect>) {
         if matches!(boot::manager(&self.record, ""), Ok(PowerDriver::Redfish)) {
             self.inquire(None, Call::ReadBoot, Priority::Recovery, out);
@@ -126,7 +129,8 @@ impl NodeCore {
         });
     }
 
-    /// How the machine boots was just set, so what was asked before does not count.
+    /// Discards the boot state that was read or is being read, because a command has just changed
+    /// it.
     pub(super) fn outdate_boots(&mut self) {
         self.boots = None;
         for one in self.inquiries.iter_mut().filter(|one| one.is_boot) {
@@ -170,7 +174,7 @@ impl NodeCore {
         out.push(Effect::Answer { asker, answer });
     }
 
-    /// Keeps what belongs into the record until nothing else goes on.
+    /// Buffers the boot state or firmware data of a response, to be stored once the core is idle.
     fn keep(&mut self, told: &Answer) {
         match told {
             Answer::Boot(state) => self.boots = Some(*state),
@@ -179,14 +183,15 @@ impl NodeCore {
         }
     }
 
-    /// The BMC is reached in another way now: what it said to the old credentials says nothing about the new.
+    /// Marks all queries in flight as stale, because the address or the credentials of the BMC have
+    /// changed.
     pub(super) fn outdate_inquiries(&mut self) {
         for asked in &mut self.inquiries {
             asked.current = false;
         }
     }
 
-    /// Records what was learnt of the machine, once nothing else goes on.
+    /// Proposes the buffered boot state and firmware data. Returns whether anything was proposed.
     pub(super) fn record_learnt(&mut self, out: &mut Vec<Effect>) -> bool {
         let boots = self.boots.take();
         let mut changes: Vec<NodeChange> = boots

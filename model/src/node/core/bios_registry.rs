@@ -1,5 +1,5 @@
-//! The registry of BIOS settings is read whenever their values were recorded, once the node is idle. No work depends on it, and a
-//! failure leaves the record as it is.
+//! Reads the registry of BIOS settings each time their values have been stored, once the node is
+//! idle. No work depends on the registry, and a failed read leaves the record unchanged.
 
 use super::{Context, Effect, NodeCore, ReadError, Then};
 use crate::command::NodeChange;
@@ -9,10 +9,11 @@ use crate::object::Kind;
 use crate::pool::Priority;
 use std::time::Duration;
 
-/// The least pause when this conductor has no room for the read. It has no timer: power sync wakes the core often enough.
+/// The minimum delay before a retry when this conductor has no capacity for the read. There is no
+/// timer for it: power sync wakes the core often enough.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// What is left to do.
+/// The pending action: read the registry at a given time, or store the registry that was read.
 #[derive(Clone, Debug)]
 pub(super) enum RegistryRead {
     Ask(Mono),
@@ -43,7 +44,7 @@ impl NodeCore {
         self.registry.get_or_insert(next);
     }
 
-    /// Does what is left to do. Says whether it has proposed something.
+    /// Performs the pending action, if it is due. Returns whether anything was proposed.
     pub(super) fn follow_registry(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         match self.registry.take() {
             Some(RegistryRead::Ask(at)) if at <= context.now && context.level >= 2 => {

@@ -1,7 +1,8 @@
-//! What the owner of a node refuses, with Ironic's texts.
+//! Validation of requests for a node, with Ironic's error messages.
 //!
-//! Pure, so that whoever takes a request for the owner can ask the same before handing it over. The owner asks when the
-//! request arrives, and again when its turn comes: the node may have changed meanwhile.
+//! The checks are pure functions, so a conductor can run them before it forwards a request to the
+//! owner. The owner runs them when the request arrives, and again when the request leaves the
+//! queue, because the node may have changed meanwhile.
 
 use super::ask;
 use crate::apply::illegal;
@@ -15,10 +16,10 @@ use crate::node::safety;
 use crate::node::work::{self, Rules};
 use crate::port::node::NodeRequest;
 
-/// Whether the node can do what is asked, as far as its record tells.
+/// Checks whether the node's record allows the request.
 ///
 /// # Errors
-/// Ironic's status and text.
+/// The HTTP status and the message with which Ironic refuses the request.
 pub fn check_request(
     node: &NodeRecord,
     request: &NodeRequest,
@@ -33,7 +34,8 @@ pub fn check_request(
         | NodeRequest::Seen(_) => return Ok(()),
         NodeRequest::Ask(call) => return ask::check(node, call),
         NodeRequest::Provision { verb, .. } => check_verb(node, *verb)?,
-        // Whoever is at the machine did not ask for it.
+        // A child node must not power on a parent in maintenance: a technician may be working on
+        // it.
         NodeRequest::Power {
             request: PowerRequest::On,
             caller: Caller::Relative,
@@ -50,7 +52,7 @@ pub fn check_request(
     }
 }
 
-/// What holds for every verb.
+/// Runs the checks that are common to all provision verbs.
 fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     let state = node.provision_state;
     if !verb.is_for_users(state) || state.after(verb).is_none() {

@@ -1,8 +1,8 @@
-//! When the core cleans up after work that has ended early, and after a former holder of the lock.
+//! Schedules the clean-up after work that has ended early, and after a previous holder of the lock.
 //!
-//! Neutron, Cinder and switches cannot refuse the request of a conductor that was paused and has lost
-//! its lock. So after a takeover or a broken lock, the owner connects the machine again several times.
-//! That undoes what a late request has done.
+//! Neutron, Cinder and switches cannot refuse the request of a conductor that was paused and has
+//! lost its lock. So after a takeover or a broken lock, the owner sets up the machine's networks
+//! and volumes again, several times. Each such *repair* undoes the effect of a late request.
 
 use super::{Context, Effect, NodeCore, Phase, Then, WorkEvent};
 use crate::command::NodeChange;
@@ -14,25 +14,26 @@ use crate::node::unfinished::Unfinished;
 use crate::node::work::CleanUp;
 use std::time::Duration;
 
-/// The pause after an attempt to clean up. A service that hangs has the node locked for 30 s in each.
+/// The delay between two clean-up attempts. If a service hangs, each attempt keeps the node locked
+/// for 30 s.
 const CLEAN_UP_PAUSE: Duration = Duration::from_secs(120);
 
-/// The pause before the first repair. It doubles each time, so a late request is undone within about
-/// as long as it was late.
+/// The delay before the first repair. It doubles each time, so a request that is late by some time
+/// is undone within about the same time again.
 const REPAIR_FIRST: Duration = Duration::from_secs(10);
 
-/// Repairs after one takeover. The last is 2.8 hours after it; a conductor that is paused for longer
-/// has lost its connections to the services.
+/// The number of repairs after one takeover. The last one runs after 2.8 hours; a conductor that is
+/// paused for longer has lost its connections to the services.
 const REPAIRS_MAX: u32 = 10;
 
-/// The schedule of the clean-up. A new owner begins it anew.
+/// The schedule of the clean-up. It is not replicated, so a new owner starts it from the beginning.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Schedule {
-    /// Before this no clean-up of networks and volumes is retried; `None` during an attempt.
+    /// The earliest retry of the clean-up of networks and volumes; `None` during an attempt.
     retry_at: Option<Mono>,
     repair_at: Mono,
     repairs: u32,
-    /// Before this nothing is cleaned up at all.
+    /// No clean-up of any kind starts before this time.
     paused_until: Mono,
 }
 
@@ -48,26 +49,28 @@ impl Schedule {
 }
 
 impl NodeCore {
-    /// When the next repair of late requests is due.
+    /// Returns when the next repair of late requests is due.
     pub(super) fn repair_due(&self) -> Option<Mono> {
         let node = &self.record;
         let is_wanted = node.unfinished.late_requests && !node.provision_state.is_working();
         is_wanted.then(|| self.clean_up.repair_at.max(self.clean_up.paused_until))
     }
 
-    /// A takeover or a broken lock has begun a new epoch; `old` is the record before it.
+    /// Restarts the schedule after a takeover or a broken lock has begun a new epoch. `old` is the
+    /// previous record.
     pub(super) fn restart_clean_up(&mut self, now: Mono, old: &NodeRecord) {
         self.clean_up = Schedule::new(now);
         let held_for = old.intent.as_ref().map(|intent| &intent.kind);
         if held_for == Some(&IntentKind::Connect(Rewiring::CleanUp)) && !self.record.is_locked() {
-            // The administrator wants the node, so the clean-up does not take it again at once.
+            // An administrator has broken the lock of the clean-up to use the node, so do not lock
+            // it again at once.
             self.clean_up.paused_until = now + CLEAN_UP_PAUSE;
         }
     }
 
-    /// When the next attempt to clean up is due.
+    /// Returns when the next clean-up attempt is due.
     pub(super) fn clean_up_due(&self, context: Context<'_>) -> Option<Mono> {
-        // The cluster gives out no lock while a relative has a firmware update.
+        // The cluster grants no lock while the parent or a child of the node has a firmware update.
         let needs_bmc = self.record.unfinished.needs_bmc() && !context.relative_flashes;
         let machine = needs_bmc.then_some(context.now);
         let networks = self.clean_up.retry_at;
@@ -77,7 +80,7 @@ impl NodeCore {
         Some(due.max(self.clean_up.paused_until))
     }
 
-    /// Begins the clean-up, if one is due.
+    /// Starts the clean-up if it is due. Returns whether it was started.
     pub(super) fn clean_up(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let now = context.now;
         if cleanup::is_due(&self.record) {
@@ -107,7 +110,8 @@ impl NodeCore {
         true
     }
 
-    /// A repair is a clean-up of networks and volumes, so it is retried like one.
+    /// Returns the changes that start a repair, and schedules the next one. A repair is a clean-up
+    /// of networks and volumes, and is retried in the same way.
     fn begin_repair(&mut self, context: Context<'_>) -> Vec<NodeChange> {
         let (node, schedule) = (&self.record, &mut self.clean_up);
         schedule.repairs = (schedule.repairs + 1).min(REPAIRS_MAX);
@@ -121,7 +125,8 @@ impl NodeCore {
         [mark].into_iter().chain(last).collect()
     }
 
-    /// Something was seen of the machine, which may be that its switch is set: work that waits for that looks now.
+    /// Makes work that waits for the machine's networks poll at once. Called for each reported
+    /// observation, which may mean that the switch port has been configured.
     pub(super) fn look_at_networks(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         match std::mem::take(&mut self.phase) {
             Phase::Working(work) if work.connects() => {

@@ -1,4 +1,5 @@
-//! What power sync proposes for a machine that differs from its record, or may have lost its power.
+//! The changes that power sync proposes for a machine whose power state differs from its record, or
+//! that may have lost power.
 
 use super::{Context, Effect, NodeCore, Then};
 use crate::command::NodeChange;
@@ -8,7 +9,8 @@ use crate::node::power::PowerState;
 use crate::node::queued::Queued;
 
 impl NodeCore {
-    /// Two reads have found the machine in the other state. The cluster decides what follows.
+    /// Proposes a correction after two reads have both differed from `expected`. `apply` decides
+    /// whether the machine is switched.
     pub(super) fn correct(
         &mut self,
         context: Context<'_>,
@@ -58,7 +60,7 @@ impl NodeCore {
         applies.then(|| self.start_fault(context)).flatten()
     }
 
-    /// The change that brings the fault of a held machine up to the last read.
+    /// Returns the change that updates the fault of a held machine to match the last read.
     pub(super) fn update_fault(&self, context: Context<'_>) -> Option<NodeChange> {
         let held = self.record.held.as_deref()?;
         let fault = self.fault_against(context, held.expected);
@@ -71,18 +73,20 @@ impl NodeCore {
         })
     }
 
-    /// The change that remembers that the machine ran, before another power state is recorded.
+    /// Returns the hold that records that the machine was running, for use before another power
+    /// state is stored.
     pub(super) fn remember_running(&self, context: Context<'_>) -> Option<NodeChange> {
         let applies = context.has_brake()
             && self.record.power_state == Some(PowerState::On)
-            // Somebody has tried to switch it off.
+            // A failed request may have been meant to switch the machine off.
             && !self.may_be_late(context)
             && self.record.held.is_none();
         let held = Held::new(PowerState::On, HoldReason::Outage, context.wall);
         applies.then(|| NodeChange::Hold(Box::new(held)))
     }
 
-    /// What follows if a machine is off after some failed reads, and is not corrected.
+    /// Returns the changes for a machine that is found off after failed reads, and that power sync
+    /// does not correct.
     pub(super) fn after_short_outage(&mut self, context: Context<'_>) -> Vec<NodeChange> {
         let was_unreachable = std::mem::take(&mut self.was_unreachable);
         let Some(hold) = self.remember_running(context).filter(|_| was_unreachable) else {
@@ -93,7 +97,7 @@ impl NodeCore {
         [hold].into_iter().chain(start).collect()
     }
 
-    /// What follows from the first read after a power fault.
+    /// Returns the change that follows from the first successful read after a power fault.
     pub(super) fn after_outage(
         &self,
         context: Context<'_>,

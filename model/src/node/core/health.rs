@@ -1,6 +1,7 @@
-//! When sensors and the event log are read, and what the node's `health` is.
+//! Schedules the reads of sensors and of the event log, and derives the node's `health`.
 //!
-//! Sensors are read beside the phases of the core. What becomes of these calls changes nothing that power sync or work decide by.
+//! These reads run independently of the core's phase. Their success or failure does not affect the
+//! decisions of power sync or of work.
 
 use super::{Context, Effect, NodeCore, READ_LOST_AFTER, ReadError};
 use crate::command::NodeChange;
@@ -21,41 +22,44 @@ use crate::node::sensors::Readings;
 use crate::pool::Priority;
 use std::time::Duration;
 
-/// However many people look at a machine, its BMC has this pause between two rounds.
+/// The minimum time between two rounds of on-demand reads, however many users view the machine.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// Readings that nothing renews are dropped after this time, so that a look at each machine does not cost memory for ever.
+/// Readings that are not refreshed are dropped after this time, so that viewing each machine once
+/// does not use memory forever.
 const KEEP_FOR: Duration = Duration::from_secs(3600);
-/// A disk that is plugged in is seen after this time, or up to twice that: a search takes many requests, and those of a fleet must not
-/// fall into the same minute.
+/// The minimum time between two searches for new sensors, such as that of a hot-plugged disk.
+/// Jitter makes it up to twice as long: a search takes many requests, so the searches of a fleet
+/// must not fall into the same minute.
 const SEARCH_EVERY_MS: u64 = 3_600_000;
 
-/// The sensors of a machine that somebody has looked at, or that are read periodically.
+/// The sensor state of a machine that a user has viewed, or whose sensors are read periodically.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sensing {
     readings: Readings,
-    /// It is read after the sensors.
+    /// The event log, which each round reads after the sensors.
     log: EventLog,
     /// Whether the running round is a periodic one.
     is_periodic: bool,
-    /// The call that is under way, and since when.
+    /// The call in flight, and when it was made.
     asked: Option<(Ticket, Mono)>,
     /// When the last call ended.
     heard: Option<Mono>,
     /// When the next periodic round begins.
     due: Option<Mono>,
-    /// The BMC refused the login. Only a read of the power state tries it again: BMCs lock accounts.
+    /// Whether the BMC has refused the login. Only a power state read retries the login, because
+    /// BMCs lock accounts.
     is_refused: bool,
 }
 
 impl NodeCore {
-    /// The last readings in short, if they are renewed periodically.
+    /// Returns a summary of the last readings, if the sensors are read periodically.
     #[must_use]
     pub fn sensor_digest(&self) -> Option<SensorDigest> {
         let sensing = self.sensing.as_ref().filter(|one| one.due.is_some())?;
         sensing.readings.digest()
     }
 
-    /// The last readings.
+    /// Returns the last readings.
     #[must_use]
     pub fn sensors(&self) -> &[Sensor] {
         self.sensing
@@ -63,7 +67,7 @@ impl NodeCore {
             .map_or(&[], |one| one.readings.sensors())
     }
 
-    /// The time between periodic reads, if this node has them.
+    /// Returns the time between periodic reads; `None` if this node has none.
     fn sensor_interval(&self, context: Context<'_>) -> Option<Duration> {
         let (node, knobs) = (&self.record, context.knobs);
         knobs.sensor_interval.filter(|_| {
@@ -73,7 +77,7 @@ impl NodeCore {
         })
     }
 
-    /// Why the BMC is not asked for sensors now.
+    /// Returns the reason why the sensors cannot be read now, if there is one.
     fn sensor_pause(&self) -> Option<&'static str> {
         let is_refused = self.sensing.as_ref().is_some_and(|one| one.is_refused);
         if is_refused || self.record.login_refused.is_some() {
@@ -87,7 +91,7 @@ impl NodeCore {
         }
     }
 
-    /// What is known, for somebody who looks at the machine. Old readings are renewed.
+    /// Returns the cached readings for a user, and starts a new round if they are old.
     pub(super) fn look_at_sensors(&mut self, context: Context<'_>) -> SensorReport {
         let (now, pause) = (context.now, self.sensor_pause());
         let sensing = self.sensing.get_or_insert_default();
@@ -102,7 +106,7 @@ impl NodeCore {
         report
     }
 
-    /// Makes the next call for sensors, if one is due. Returns when the next periodic round is.
+    /// Makes the next sensor call, if one is due. Returns the time of the next periodic round.
     pub(super) fn sense(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> Option<Mono> {
         let (now, interval) = (context.now, self.sensor_interval(context));
         if interval.is_none() {
@@ -127,7 +131,7 @@ impl NodeCore {
                     now + interval
                 }
             }
-            // The first rounds of a fleet spread over one interval.
+            // Spread the first rounds of a fleet over one interval.
             None => {
                 let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
                 now + Duration::from_millis(context.chance[0] % millis.max(1))
@@ -145,17 +149,18 @@ impl NodeCore {
         sensing.due
     }
 
-    /// Whoever waits for the answer with this ticket, if it is about sensors.
+    /// Returns the sensor state if `ticket` belongs to its call in flight.
     pub(super) fn sensing_for(&mut self, ticket: Ticket) -> Option<&mut Sensing> {
         let sensing = self.sensing.as_deref_mut()?;
         (sensing.asked?.0 == ticket).then_some(sensing)
     }
 
-    /// What a changed record means for the readings.
+    /// Updates the sensor state after the record has changed.
     pub(super) fn note_for_sensors(&mut self, old: &NodeRecord) {
         let sent = old.intent.as_ref().and_then(|intent| intent.write.as_ref());
         if sent.is_some_and(|write| write.command == BmcCommand::ClearLog) {
-            // A round follows the work, also if nobody looks. It finds the log empty, which ends its alarm.
+            // Start a round after the work, even if no user views the machine. The round finds the
+            // log empty, which ends the log alarm.
             let sensing = self.sensing.get_or_insert_default();
             (sensing.log, sensing.asked) = (EventLog::anew(), None);
             sensing.readings.begin(Mono(0), Mono(0));
@@ -164,7 +169,8 @@ impl NodeCore {
             return;
         };
         sensing.is_refused &= old.login_reason == node.login_reason;
-        // Redfish names memory modules only while one of them is not well. The records of IPMI do not depend on health.
+        // Redfish lists memory modules only while one of them is unhealthy. The sensor records of
+        // IPMI do not depend on health.
         let shows_others = old.health() != node.health()
             && old.health().max(node.health()) > Some(Health::Ok)
             && PowerDriver::of(node) == PowerDriver::Redfish;
@@ -173,7 +179,7 @@ impl NodeCore {
         }
     }
 
-    /// The BMC has answered a read of the power state.
+    /// Keeps the health from a successful power state read, which also shows that the login works.
     pub(super) fn note_health(&mut self, health: Option<Health>) {
         self.health = health;
         if let Some(sensing) = &mut self.sensing {
@@ -187,10 +193,10 @@ impl NodeCore {
         periodic.is_some_and(|one| one.heard.is_none() || one.is_reading())
     }
 
-    /// The known fault that forbids power sync to start the machine. A BMC that reports critical
-    /// health does not say which part has failed, so that counts too.
+    /// Returns the known fault that forbids power sync to start the machine. Overall critical
+    /// health counts too, because it does not show which part has failed.
     pub(super) fn start_fault(&self, context: Context<'_>) -> Option<Box<str>> {
-        /// Parts of the words with which BMCs log faults of cooling and power.
+        /// Substrings of the messages with which BMCs log cooling and power faults.
         const WORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
         let sensor = self.sensors().iter().find(|sensor| {
             sensor.health == Some(Health::Critical)
@@ -210,11 +216,12 @@ impl NodeCore {
             .or_else(|| is_critical.then(|| CRITICAL_HEALTH.into()))
     }
 
-    /// The change that brings `health` up to the last read. Only power sync asks, so a part that flaps causes one write per interval.
+    /// Returns the change that updates `health` to match the last read. Only power sync calls this,
+    /// so a flapping part causes at most one write per interval.
     pub(super) fn health_news(&self, context: Context<'_>) -> Option<NodeChange> {
         let recorded = self.record.health();
         let mut health = self.health;
-        // IPMI has no verdict on the whole machine.
+        // IPMI reports no overall health, so use the worst sensor.
         if let Some(sensing) = self.sensing.as_ref().filter(|one| one.due.is_some())
             && PowerDriver::of(&self.record) == PowerDriver::Ipmi
         {
@@ -227,7 +234,8 @@ impl NodeCore {
         })
     }
 
-    /// The change that tells operators of a critical entry in the event log, or ends that. Only power sync asks.
+    /// Returns the change that raises or ends the alarm for a critical entry in the event log. Only
+    /// power sync calls this.
     pub(super) fn log_news(&self, context: Context<'_>) -> Option<NodeChange> {
         let unread = EventLog::default();
         let sensing = self
@@ -245,7 +253,7 @@ impl Sensing {
         self.readings.source().is_some() || self.log.source().is_some()
     }
 
-    /// Begins a round, unless one is under way.
+    /// Begins a round, unless one is running.
     fn begin(&mut self, context: Context<'_>) {
         if !self.is_reading() {
             let pause =
@@ -255,7 +263,7 @@ impl Sensing {
         }
     }
 
-    /// The next call of the round.
+    /// Returns the next call of the round.
     fn call(&self) -> Option<Call> {
         let sensors = self.readings.source().cloned().map(Call::ReadSensors);
         sensors.or_else(|| Some(Call::ReadLog(Box::new(self.log.source()?.clone()))))

@@ -1,5 +1,5 @@
-//! What the log tells of a node's lock and of its moves: the lines by which operators find out why a node is stuck.
-//! The words for what a lock is for are Ironic's.
+//! Log events for changes of a node's lock, power state and provision state. Operators use them to
+//! find out why a node is stuck. The lock purposes have Ironic's wording.
 
 use super::{Context, Effect, NodeCore, Note, Phase};
 use crate::node::provision::{ProvisionState, Verb};
@@ -8,14 +8,16 @@ use crate::node::work;
 use crate::port::node::NodeRequest;
 use std::time::Duration;
 
-/// What the request needs the lock for; `None` if it is done in one entry, or needs none.
+/// Returns the purpose for which the request needs the lock; `None` if it takes only one Raft
+/// entry, or needs no lock.
 pub(super) fn purpose_of(node: &NodeRecord, request: &NodeRequest) -> Option<&'static str> {
     let (kind, _) = work::of_request(node, request)?;
     Some(kind.purpose())
 }
 
 impl NodeCore {
-    /// A request waited for the lock in vain, or may not even wait.
+    /// Returns the log event for a request that timed out waiting for the lock, or found the queue
+    /// full.
     pub(super) fn lock_refused(&self, request: &NodeRequest) -> Effect {
         let holder = self.record.intent.as_ref();
         Effect::Note(Note::LockRefused {
@@ -24,7 +26,8 @@ impl NodeCore {
         })
     }
 
-    /// The lock is the record's intent, so each change of it shows in the record.
+    /// Logs that the lock was taken or released, by comparing the intents of the old and the
+    /// current record.
     pub(super) fn note_lock(&self, context: Context<'_>, old: &NodeRecord, out: &mut Vec<Effect>) {
         let id = |node: &NodeRecord| node.intent.as_ref().map(|intent| intent.id);
         if id(old) == id(&self.record) {
@@ -44,7 +47,7 @@ impl NodeCore {
         }
     }
 
-    /// The recorded power state changed.
+    /// Logs a change of the recorded power state.
     pub(super) fn note_power(&self, old: &NodeRecord, out: &mut Vec<Effect>) {
         let (from, to) = (old.power_state, self.record.power_state);
         if let Some(source) = self.record.power_source.filter(|_| from != to) {
@@ -57,7 +60,8 @@ impl NodeCore {
         }
     }
 
-    /// Tells each move from `from` to the present state: those that this core proposed, or the one that leads there.
+    /// Logs each transition from `from` to the current provision state: those that this core has
+    /// proposed, or else a single direct transition.
     pub(super) fn note_moves(&self, from: ProvisionState, out: &mut Vec<Effect>) {
         let to = self.record.provision_state;
         let ours = if let Phase::Proposing { moves, .. } = &self.phase {
@@ -79,7 +83,8 @@ impl NodeCore {
     }
 }
 
-/// The states that these moves lead through.
+/// Returns the transitions that the verbs cause, starting at `from`; empty if one of them is not
+/// allowed.
 fn path(
     mut from: ProvisionState,
     moves: &[Verb],

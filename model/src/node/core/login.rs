@@ -1,27 +1,30 @@
-//! What the BMC said to our credentials, kept in the record so that no other conductor has to ask again.
+//! Stores a refused BMC login in the record, so that no other conductor has to try the same
+//! credentials.
 //!
-//! Many BMCs lock an account for minutes after a few refused logins and begin anew with each further try. So the first
-//! refusal is written down, once; whoever owns the node next tells its pool before it asks anything. Each sign that
-//! somebody repaired something takes it out of the record and so allows one real attempt, on whichever conductor: new
-//! `driver_info` and the end of a maintenance do so in `apply`, a user's request for work does it here. All
-//! of them share the budget of the BMC ([`crate::login`]).
+//! Many BMCs lock an account for minutes after a few refused logins, and restart that time with
+//! each further attempt. So the first refusal is stored, and the next owner of the node passes it
+//! to its sync pool before it makes any call. Each sign of a repair removes the refusal from the
+//! record, which allows one real attempt on any conductor: `apply` does that for new `driver_info`
+//! and at the end of maintenance, and this module for a user's request for work. All attempts share
+//! the login budget of the BMC ([`crate::login`]).
 
 use super::{Effect, NodeCore, ReadError, Then};
 use crate::command::NodeChange;
 use crate::machine::Answer;
 use crate::node::record::RefusedLogin;
 
-/// What this core has heard.
+/// The result of the last login that this core has observed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) enum Login {
-    /// Nothing: the record's word stands.
+    /// No result yet, so the record stays as it is.
     #[default]
     Unknown,
-    /// The credentials are good.
+    /// The BMC has accepted the credentials.
     Works,
-    /// They are not.
+    /// The BMC has refused the credentials.
     Refused(RefusedLogin),
-    /// They were not, and now somebody asks for work: perhaps the BMC was repaired.
+    /// The credentials were refused, but are worth another attempt: for example, a user has
+    /// requested work, perhaps after repairing the BMC.
     Doubtful,
 }
 
@@ -35,12 +38,14 @@ impl NodeCore {
                     self.login_was_refused();
                 }
             }
-            // Other answers may come from the deploy agent, and what a breaker answers is known already.
+            // Other responses may come from the deploy agent, and an open circuit breaker only
+            // repeats a known error.
             Ok(_) | Err(_) => {}
         }
     }
 
-    /// Writes down what was heard while nothing else was proposed: every other conductor is kept from asking too.
+    /// Proposes a login result that no other proposal has carried, so that other conductors do not
+    /// retry a refused login. Returns whether anything was proposed.
     pub(super) fn record_login(&mut self, out: &mut Vec<Effect>) -> bool {
         let is_news = self.login_news().is_some() || self.logins_change().is_some();
         if is_news {
@@ -49,8 +54,8 @@ impl NodeCore {
         is_news
     }
 
-    /// The change that brings the record up to what was heard; none while it says so already. It rides along with
-    /// whatever is proposed next.
+    /// Returns the change that stores the last login result; `None` if the record is up to date.
+    /// The change is added to the next proposal.
     pub(super) fn login_news(&self) -> Option<NodeChange> {
         match (&self.login, &self.record.login_refused) {
             (Login::Refused(refusal), None) => {

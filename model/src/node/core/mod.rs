@@ -1,9 +1,10 @@
-//! The node core: decides everything that happens to one node at its owner.
+//! The node core: makes all decisions about one node, on the conductor that owns it.
 //!
-//! A synchronous machine: `step(context, input)` returns effects; the actor performs them and feeds the results back.
-//! At any moment the core does one thing ([`Phase`]): it rests, reads, waits for the log, or works for an intent.
-//! Every question it asks carries a ticket, and an answer with another ticket is late and is dropped. Whatever must
-//! survive is proposed and used only after it was applied, so a core can be rebuilt from its record at any instant.
+//! The core is a synchronous state machine: `step(context, input)` returns effects, and the actor
+//! performs them and feeds the results back. The core is always in one [`Phase`]: it is idle, reads
+//! the power state, waits for a commit, or runs work. Each call and proposal carries a ticket, and
+//! a response whose ticket is no longer awaited is dropped. State that must survive is proposed,
+//! and used only after it has been applied, so a core can be rebuilt from its record at any time.
 
 mod agent;
 mod ask;
@@ -60,26 +61,29 @@ use std::time::Duration;
 use vendor::Maker;
 use waiting::is_sign_of_life;
 
-/// Requests that may wait for one node's lock; beyond this they get Ironic's 409 at once. Clients that work through the same
-/// machines pile up at the slowest of them: fifty did. A Redfish machine that changes at once serves so many in a third of
-/// `node_lock_wait`; at an IPMI machine, which takes a command every few seconds only, most of them wait it out.
+/// The maximum number of requests that wait for one node's lock; further ones get Ironic's 409 at
+/// once. Clients that iterate over the same machines pile up at the slowest one: fifty have been
+/// observed. A Redfish machine that switches instantly serves a full queue in a third of
+/// `node_lock_wait`. At an IPMI machine, which accepts a command only every few seconds, most
+/// requests time out.
 pub const QUEUE_MAX: usize = REQUESTS_REMEMBERED;
 
-/// How long after a read that disagreed with the record the second one is made. Two reads of a flapping or lying BMC
-/// that are this far apart and agree are believed; shorter would catch the same glitch twice.
+/// The delay between a read that differs from the record and the read that confirms it. Two equal
+/// reads this far apart are trusted even from an unreliable BMC; with a shorter delay both could
+/// hit the same glitch.
 pub const CONFIRM_AFTER: Duration = Duration::from_millis(500);
 
-/// When nothing is to be done until somebody says so, how soon to look all the same.
+/// The fallback wake-up interval while the core only waits for an input.
 const IDLE: Duration = Duration::from_secs(600);
 
-/// A scheduled read that was not answered for so long will not be: its answer was lost between actors. The pool itself
-/// answers every job within its deadline, which is at most half of this.
+/// After this time, the response to a scheduled read is considered lost between actors. The sync
+/// pool responds to every job within its deadline, which is at most half as long.
 const READ_LOST_AFTER: Duration = Duration::from_secs(120);
 
-/// What the core is doing.
+/// The current activity of the core.
 #[derive(Clone, Debug, Default)]
 enum Phase {
-    /// Nothing; the schedule decides what comes next.
+    /// Nothing is in progress; the schedule decides what comes next.
     #[default]
     Idle,
     /// Reading for power sync or recovery.
@@ -88,49 +92,52 @@ enum Phase {
         why: Why,
         asked: Mono,
     },
-    /// Reading before the intent of this request is opened, but not for longer than until then.
+    /// Reading the power state before the lock is taken for this request, at most until `deadline`.
     Looking { waiting: Waiting, until: Mono },
-    /// A read disagreed; the second one is due.
+    /// A read has returned `seen`, which differs from the record. The confirming read is due at
+    /// `at`.
     Confirming { seen: PowerState, at: Mono },
-    /// Waiting for the log.
+    /// Waiting for the result of a proposal.
     Proposing {
         ticket: Ticket,
         then: Then,
-        /// The moves among the provision states that were proposed.
+        /// The provision state transitions in the proposal.
         moves: Vec<Verb>,
     },
-    /// Working for the open intent.
+    /// Running the work of the open intent.
     Working(Box<Work>),
 }
 
-/// Why a read is made.
+/// The purpose of a power state read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Why {
     Sync,
     Confirm(PowerState),
     Recovery,
-    /// Somebody else is at the machine: what it says is noted, and nothing follows from it.
+    /// Power sync must not act on the machine now (`Context::is_only_observed`), so the read can
+    /// only confirm the record.
     Observe,
 }
 
-/// What happens once the proposal was applied.
+/// The continuation that runs once a proposal has been applied.
 #[derive(Clone, Debug)]
 enum Then {
-    /// Back to the schedule.
+    /// Return to the schedule.
     Rest,
     /// Begin the work of the intent that was just opened.
     Start {
         asker: Option<Asker>,
-        /// Whoever asked hears of the end of the work, and else of its beginning.
+        /// Whether the caller gets its response when the work ends, instead of when it begins.
         is_awaited: bool,
     },
-    /// Answer who asked; a pure move was made.
+    /// Respond to the caller. The proposal was all that the request needed.
     Answer { asker: Asker },
-    /// Carry on with the intent that a former owner left open.
+    /// Resume the work of the intent that a previous owner left open.
     Resume,
-    /// Go on with the work: what it had to note is in the log.
+    /// Continue the work, whose progress is now saved.
     Work(Box<Work>),
-    /// The work is over; this closes its intent. It is tried again until it is closed.
+    /// The work has ended, and the proposal closes its intent. The proposal is retried until the
+    /// intent is closed.
     Close(Box<Work>),
 }
 
@@ -139,72 +146,76 @@ enum Then {
 pub struct NodeCore {
     record: Arc<NodeRecord>,
     phase: Phase,
-    /// What is known of the way to the machine.
+    /// The last power reading, the BMC session and the fencing state.
     contact: Contact,
-    /// When the schedule wants to look at the node next.
+    /// When the next scheduled read is due.
     due: Mono,
-    /// A random time at which a read was, or would have been, due. All later ones keep its phase.
+    /// A random time that sets the phase of the schedule: periodic reads are due at whole intervals
+    /// from it.
     anchor: Mono,
-    /// Since when its queued start is the first of its rack.
+    /// Since when the node's queued power-on is first in the queue of its rack.
     first_since: Option<Mono>,
     /// Whether the BMC did not respond to the last read of power sync.
     was_unreachable: bool,
-    /// Before this nothing new is begun: the log or the pool had no room.
+    /// Nothing new starts before this time, because a proposal has failed or the queue of the sync
+    /// pool was full.
     hold_until: Mono,
     clean_up: clean_up::Schedule,
-    /// When the lock was asked for that is, or was last, being taken.
+    /// When the current or the last lock was requested.
     lock_wanted: Mono,
-    /// When the last request was carried out, as far as this owner knows.
+    /// When this owner last started a request, or else when the core was created.
     last_request: Mono,
     queue: VecDeque<Waiting>,
     confirmed: Option<(Mono, WallMs)>,
-    /// How often in a row power sync has failed, since this conductor owns the node.
+    /// Consecutive failures of power sync since this conductor became the owner.
     failures: u32,
     rtt: Option<Duration>,
     bmc_error: Option<Box<str>>,
-    /// Since when the record has its `last_error`, as far as this owner knows.
+    /// When this owner first saw the current `last_error`.
     error_since: Mono,
-    /// Since when the node has been in its waiting state without a sign of life, as far as this owner knows.
+    /// When this owner last saw a sign of progress, from which the timeout of a waiting state
+    /// counts.
     waiting_since: Mono,
-    /// What the BMC said to our credentials, as far as this core has heard.
+    /// The result of the last BMC login that this core has observed.
     login: Login,
     /// Which password is used, and the refused logins.
     rotation: Rotation,
-    /// The BMC does not respond to this conductor.
+    /// Set while the BMC does not respond to this conductor.
     outage: Option<Box<Outage>>,
-    /// Another conductor did not reach the BMC, and may again.
+    /// Set while probes check whether an avoided conductor can reach the BMC again.
     returning: Option<Box<Return>>,
-    /// Whether and when the BMC's maker is asked for.
+    /// The state of the lookup of `properties.vendor`.
     maker: Maker,
-    /// Questions that are under way, and who wants to know.
+    /// Read-only calls in flight, with their callers.
     inquiries: Vec<OpenQuestion>,
-    /// What the BMC told of its machine's firmware and is not recorded yet.
+    /// Firmware data that was read from the BMC and is not stored yet.
     found: Option<Box<Findings>>,
-    /// How far it is with the registry of the BIOS settings.
+    /// The pending action for the registry of BIOS settings.
     registry: Option<RegistryRead>,
-    /// How the machine boots, as it was read and is not recorded yet.
+    /// The boot state that was read from the BMC and is not stored yet.
     boots: Option<BootState>,
     /// The health that came with the last read of the power state.
     health: Option<Health>,
-    /// Its sensors, if anybody wants them.
+    /// The sensor state, if the sensors are read periodically or were viewed recently.
     sensing: Option<Box<Sensing>>,
-    /// What was done and seen last.
+    /// The most recent actions and observations.
     timeline: NodeTimeline,
 }
 
 /// When the first scheduled read of a new core is due.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FirstRead {
-    /// Within one interval, so that a fleet's reads spread out: the conductor has just started, or the node has just been
-    /// created.
+    /// Within one interval, so that a fleet's reads spread out: the conductor has just started, or
+    /// the node has just been created.
     WithinInterval,
-    /// At once: another conductor owned the node until now, nobody knows how long ago it read, and an operator wants to
-    /// know that the machine can be reached from here. The sync pool paces what that makes together.
+    /// At once: another conductor has owned the node until now, the time of its last read is
+    /// unknown, and operators want to know that this conductor reaches the machine. The sync pool
+    /// limits the rate of the resulting burst.
     Soon,
 }
 
-/// Over what time [`FirstRead::Soon`] spreads. Much less than a takeover may take, and enough that ten thousand actors do
-/// not ask in the same millisecond.
+/// The time over which [`FirstRead::Soon`] spreads the reads. It is much less than a takeover may
+/// take, and long enough that ten thousand actors do not call in the same millisecond.
 const SOON: Duration = Duration::from_millis(100);
 
 fn millis(span: Duration) -> u64 {
@@ -212,7 +223,8 @@ fn millis(span: Duration) -> u64 {
 }
 
 impl NodeCore {
-    /// A core for a node that this conductor owns from now on. `draw` chooses the moment of the first read.
+    /// Creates the core for a node that this conductor owns from now on. `random` selects the time
+    /// of the first read.
     #[must_use]
     pub fn new(record: Arc<NodeRecord>, context: Context<'_>, first: FirstRead, draw: u64) -> Self {
         let interval = Self::interval_of(&record, context.knobs);
@@ -259,13 +271,14 @@ impl NodeCore {
         }
     }
 
-    /// The record that the core last saw.
+    /// Returns the latest record that the core has received.
     #[must_use]
     pub const fn record(&self) -> &Arc<NodeRecord> {
         &self.record
     }
 
-    /// When the recorded state was last confirmed by the BMC; the staleness SLO.
+    /// Returns when the BMC last confirmed the recorded power state. The staleness SLO is measured
+    /// from this time.
     #[must_use]
     pub fn confirmed_at(&self) -> Option<Mono> {
         self.confirmed.map(|(at, _)| at)
@@ -310,7 +323,7 @@ impl NodeCore {
         out
     }
 
-    /// What only the owner knows, for operators.
+    /// Returns the state that exists only in the owner's memory, for display to operators.
     #[must_use]
     pub fn live(&self, now: Mono) -> NodeLive {
         NodeLive {
@@ -353,9 +366,10 @@ impl NodeCore {
         }
     }
 
-    // --- Shared by the parts of the core ----------------------------------------------------------
+    // --- Shared by the parts of the
+    // core ----------------------------------------------------------
 
-    /// Hands an answer of the machine to whoever waits for it.
+    /// Dispatches the response of a call to the part of the core that waits for its ticket.
     fn on_answer(
         &mut self,
         context: Context<'_>,
@@ -381,7 +395,8 @@ impl NodeCore {
             self.on_identified(context, result.ok(), out);
             return;
         }
-        // Asked before an intent was opened, or for a schedule that gave way: it tells the state and the session.
+        // A detached read was made before an intent was opened, or was a scheduled read that
+        // yielded to a request. Its response still provides the power state and the BMC session.
         let is_left = self.contact.ends(ticket);
         let why = match &self.phase {
             Phase::Reading {
@@ -428,7 +443,8 @@ impl NodeCore {
         }
     }
 
-    // --- Work -------------------------------------------------------------------------------------
+    // ---
+    // Work -------------------------------------------------------------------------------------
 
     /// Begins the work of the record's open intent, which this conductor holds.
     fn begin_work(
@@ -446,7 +462,8 @@ impl NodeCore {
         self.go_on(context, Box::new(work), WorkEvent::Begin, out);
     }
 
-    /// Tells the present work what it waits for.
+    /// Passes `event` to the running work if that waits for `ticket`; otherwise logs a late
+    /// response.
     fn wake_work(
         &mut self,
         context: Context<'_>,
@@ -489,7 +506,8 @@ impl NodeCore {
         }
     }
 
-    // --- The log ----------------------------------------------------------------------------------
+    // ---
+    // Proposals --------------------------------------------------------------------------------
 
     fn propose(
         &mut self,
@@ -527,7 +545,8 @@ impl NodeCore {
     }
 
     fn interval_of(record: &NodeRecord, knobs: &Knobs) -> Duration {
-        /// Looked at once an hour although nothing is scheduled, so that a missed change of options or record heals.
+        /// Check the node once an hour even if nothing is scheduled, to recover from a missed
+        /// change of the options or the record.
         const IDLE: Duration = Duration::from_secs(3600);
         let wanted = if sync::needs_recovery(record) {
             knobs.recovery_interval
@@ -537,15 +556,17 @@ impl NodeCore {
         wanted.unwrap_or(IDLE)
     }
 
-    /// The next time in the node's own phase, at most one interval from now. Whatever happens to many
-    /// nodes at once, such as a takeover or a bulk action, their reads stay spread over the interval.
+    /// Returns the next time in the node's own phase, at most one interval from now. So the reads
+    /// stay spread over the interval even after an event that affects many nodes at once, such as a
+    /// takeover or a bulk action.
     fn next_due(&self, context: Context<'_>) -> Mono {
         let interval = millis(Self::interval_of(&self.record, context.knobs)).max(1);
         let past = (context.now.0 % interval + interval - self.anchor.0 % interval) % interval;
         Mono(context.now.0.saturating_add(interval - past))
     }
 
-    // --- Record -----------------------------------------------------------------------------------
+    // ---
+    // Record -----------------------------------------------------------------------------------
 
     fn on_record(&mut self, context: Context<'_>, record: Arc<NodeRecord>, out: &mut Vec<Effect>) {
         if record.revision <= self.record.revision {
@@ -572,7 +593,8 @@ impl NodeCore {
         self.note_for_sensors(&old);
         let is_verified = old.provision_state == ProvisionState::Verifying
             && self.record.provision_state == ProvisionState::Manageable;
-        // What was read before the command, and is still on its way, must not have the last word.
+        // A read that was sent before the command, and is still in flight, must not overwrite the
+        // new value.
         let has_set_boot = self.record.intent.is_none()
             && old.intent.as_ref().is_some_and(|intent| {
                 matches!(
@@ -608,7 +630,7 @@ impl NodeCore {
             self.outdate_inquiries();
             self.sensing = None;
         }
-        // Somebody repaired something, and wants to know whether it helps.
+        // A refused login was cleared after a repair, so check at once whether the login works now.
         let may_log_in = old.login_refused.is_some() && self.record.login_refused.is_none();
         let is_free = matches!(
             self.phase,
@@ -640,7 +662,8 @@ impl NodeCore {
         }
     }
 
-    /// The lock was broken or taken: whatever this work still waits for is late.
+    /// Abandons work whose lock was broken or taken over. Responses that are still in flight for it
+    /// will be dropped as late.
     fn drop_work(&mut self, work: &Work, out: &mut Vec<Effect>) {
         if let Some(asker) = work.asker {
             let error = NodeError::Unavailable {
@@ -655,9 +678,11 @@ impl NodeCore {
         self.due = Mono(0);
     }
 
-    // --- The schedule -----------------------------------------------------------------------------
+    // --- The
+    // schedule -----------------------------------------------------------------------------
 
-    /// Looks at the node when nothing is under way: first what was left open, then who waits, then the schedule.
+    /// Handles the timers of the current phase. If the core is idle, starts the next activity:
+    /// first unfinished work, then queued requests, then the schedule.
     fn look(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         self.expire_waiting(context, out);
         if !context.is_owner {
@@ -728,12 +753,13 @@ impl NodeCore {
         }
     }
 
-    /// When the actor's one timer should fire next.
+    /// Returns when the actor's only timer should fire next.
     fn next_wake(&self, context: Context<'_>) -> Mono {
         let phase = match &self.phase {
             Phase::Idle if self.is_held(context.now) => self.hold_until,
-            // Either the actor ends soon or the node is ours again: a conductor that gets a new session hears of it a moment
-            // after the cluster does, and nothing about the node changes then.
+            // Either the actor stops soon, or this conductor owns the node again. Poll for that: a
+            // conductor learns of its new session shortly after the cluster does, and no change of
+            // the record wakes the core then.
             Phase::Idle if !context.is_owner => context.now + RETRY_AFTER,
             Phase::Idle if self.record.intent.is_some() => context.now + IDLE,
             Phase::Idle if self.record.queued.is_some() => {
@@ -748,7 +774,7 @@ impl NodeCore {
                     .fold(self.due, Mono::min)
             }
             Phase::Confirming { at, .. } | Phase::Looking { until: at, .. } => *at,
-            // The answer wakes the core; the timer only guards against an answer that never comes.
+            // The response wakes the core; the timer only guards against a lost response.
             Phase::Reading { .. } | Phase::Proposing { .. } => context.now + IDLE,
             Phase::Working(work) => {
                 let repair = self.repair_due().filter(|at| *at > context.now);

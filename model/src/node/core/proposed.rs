@@ -1,4 +1,4 @@
-//! What follows once a proposal was applied, was refused, or found no log.
+//! Handles the result of a proposal: applied, refused by `apply`, or failed.
 
 use super::{Context, Effect, NodeCore, Note, Phase, RETRY_AFTER, Then, WorkEvent};
 use crate::command::{Refusal, Reply};
@@ -47,7 +47,8 @@ impl NodeCore {
                         asker,
                         answer: Ok(NodeAnswer::Accepted),
                     }),
-                    // Power sync forces the recorded state; a read that agrees ends the count.
+                    // Count each correction by power sync as a failure, until a read matches the
+                    // record.
                     None => self.failures = self.failures.saturating_add(1),
                 }
                 self.begin_work(context, false, None, out);
@@ -113,7 +114,8 @@ impl NodeCore {
             };
             out.push(answer(asker, error));
         }
-        // The record that caused the refusal arrives (or has arrived) by itself; look again soon.
+        // The record that caused the refusal is delivered separately, if it has not been already.
+        // Retry soon.
         self.hold(context);
     }
 
@@ -140,7 +142,7 @@ impl NodeCore {
             });
         }
         match then {
-            // Nothing else happens to the node before this is in the log.
+            // Nothing else may happen to the node until this proposal is committed.
             Then::Work(mut work) | Then::Close(mut work) => {
                 work.try_again_at(context.now + RETRY_AFTER);
                 self.phase = Phase::Working(work);

@@ -1,4 +1,5 @@
-//! Requests of users: checked, queued while the lock is held, opened as intents.
+//! User requests: validates them, queues them while the node is locked, and opens an intent for
+//! each.
 
 use super::lock::purpose_of;
 use super::login::Login;
@@ -22,11 +23,13 @@ use crate::port::node::{NodeAnswer, NodeError, NodeRequest};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// How long a power request waits for a first read before its intent is opened without what that read would tell. On a
-/// management network a BMC answers within a few milliseconds; one that does not must not keep the caller waiting.
+/// How long a power request waits for its initial read before the intent is opened without the
+/// result. On a management network a BMC responds within a few milliseconds; a slower one must not
+/// keep the caller waiting.
 const LOOK_FIRST: Duration = Duration::from_millis(100);
 
-/// A conductor whose request got no answer repeats it for as long as it may wait for the lock, and some seconds more.
+/// A conductor that gets no response retries a request for as long as the request may wait for the
+/// lock, plus a few seconds. This is the margin for those seconds.
 const REPEATED_WITHIN: Duration = Duration::from_secs(30);
 
 /// A request that waits for the lock.
@@ -36,9 +39,10 @@ pub(super) struct Waiting {
     id: RequestId,
     request: NodeRequest,
     since: Mono,
-    /// When it gives up and gets 409.
+    /// When the request times out with 409.
     pub(super) until: Mono,
-    /// Whether it is a reason to try a refused login again: the BMC has refused none since it was made.
+    /// Whether the request justifies retrying a refused login: the BMC has refused no login since
+    /// the request arrived.
     retries_login: bool,
 }
 
@@ -68,12 +72,12 @@ impl NodeCore {
                     answer: Ok(NodeAnswer::Accepted),
                 });
             }
-            // The actor has the console, and answers before the core is asked.
+            // The actor manages the console and handles these requests before they reach the core.
             NodeRequest::Console(_) => {
                 let answer = Err(Refused::no_console(self.record.id).into());
                 out.push(Effect::Answer { asker, answer });
             }
-            // It is for conductors that have no actor for the node.
+            // Probes are meant for conductors that have no actor for the node.
             NodeRequest::Probe(_) => {
                 let answer = Err(NodeError::NotOwner(None));
                 out.push(Effect::Answer { asker, answer });
@@ -92,12 +96,13 @@ impl NodeCore {
             | NodeRequest::Command(_)
             | NodeRequest::Connect(_) => {
                 if self.record.requests.contains(&id) {
-                    // Its answer was lost on the way; the work was, or is, under way.
+                    // This is a retry after a lost response. The work has already been started.
                     let answer = Ok(NodeAnswer::Accepted);
                     out.push(Effect::Answer { asker, answer });
                 } else if !context.is_owner {
-                    // The owner carries it out, once its lock is free.
-                    // An owner of the release before would not resume a step that has to run to its end.
+                    // The new owner handles the request once the lock is free, so release the lock
+                    // if possible. Exception: an owner that runs the previous release would not
+                    // resume a step that cannot be aborted.
                     let is_resumed = context.level >= unfinished::LEVEL
                         || !matches!(
                             request,
@@ -136,7 +141,8 @@ impl NodeCore {
                         until: context.now + context.knobs.lock_wait,
                         retries_login: true,
                     });
-                    // A scheduled read yields to a user: its answer only refreshes what is known.
+                    // A scheduled read yields to a user request. Its response then only refreshes
+                    // the cached reading.
                     match self.phase {
                         Phase::Reading { ticket, .. } => {
                             self.contact.leave(ticket);
@@ -153,21 +159,22 @@ impl NodeCore {
         }
     }
 
-    /// The BMC refused a login. Requests that wait already knew no more than the one that was made, and BMCs lock accounts
-    /// after a few.
+    /// Stops queued requests from retrying a login that the BMC has just refused. They were made
+    /// before the refusal, so they are no sign of a repair, and BMCs lock accounts after a few
+    /// attempts.
     pub(super) fn login_was_refused(&mut self) {
         for waiting in &mut self.queue {
             waiting.retries_login = false;
         }
     }
 
-    /// Whether a request is queued for which waiting work releases its lock.
+    /// Whether a queued request makes waiting work release its lock.
     pub(super) fn is_lock_wanted(&self, context: Context<'_>) -> bool {
         let mut queued = self.queue.iter();
         queued.any(|waiting| suspends(&waiting.request, context.level))
     }
 
-    /// Answers those who have waited long enough.
+    /// Responds with 409 to the queued requests whose deadline has passed.
     pub(super) fn expire_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let waits = |waiting: &Waiting| waiting.until > context.now;
         if self.queue.iter().all(waits) {
@@ -185,7 +192,7 @@ impl NodeCore {
         }
     }
 
-    /// The node is no longer owned here: whoever waits for its lock waits at the new owner.
+    /// Responds with `NotOwner` to all queued requests, so that they are retried at the new owner.
     pub(super) fn dismiss_waiting(&mut self, out: &mut Vec<Effect>) {
         out.extend(self.queue.drain(..).map(|waiting| Effect::Answer {
             asker: waiting.asker,
@@ -193,7 +200,7 @@ impl NodeCore {
         }));
     }
 
-    /// Starts the first waiting request; false if nobody waits.
+    /// Starts the first valid queued request. Returns `false` if there is none.
     pub(super) fn serve_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         while let Some(waiting) = self.queue.pop_front() {
             if self.record.requests.contains(&waiting.id) {
@@ -226,13 +233,13 @@ impl NodeCore {
         false
     }
 
-    /// The first read was answered or takes too long: open the intent with what is known.
+    /// Opens the intent once the initial read has returned or timed out.
     pub(super) fn end_of_look(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let Phase::Looking { waiting, .. } = std::mem::take(&mut self.phase) else {
             return;
         };
         if self.record.intent.is_some() {
-            // Somebody else's work is open now; wait for the lock like everybody.
+            // Other work has taken the lock meanwhile, so the request returns to the queue.
             self.queue.push_front(waiting);
             return;
         }
@@ -245,14 +252,15 @@ impl NodeCore {
         }
     }
 
-    /// A power request needs a read before its first command, and a session that the intent's entry names. Reading
-    /// before the entry is proposed gets both at the cost of the read alone.
+    /// Whether to read the power state before the lock is proposed. A power request needs a reading
+    /// before its first command, and a BMC session that the Raft entry of the intent can name. One
+    /// read before the proposal provides both.
     fn looks_first(&self, context: Context<'_>, waiting: &Waiting) -> bool {
         let needs_session = matches!(
             waiting.request,
             NodeRequest::Power { .. } | NodeRequest::PacedPower(_) | NodeRequest::Command(_)
         ) && self.paced(context, &waiting.request).is_none();
-        // A refused login is tried again once the intent says why.
+        // A refused login is retried only after the intent has been committed.
         needs_session
             && PowerDriver::of(&self.record).has_bmc()
             && self.record.login_refused.is_none()
@@ -269,7 +277,8 @@ impl NodeCore {
         check_request(&self.record, request, rules)
     }
 
-    /// The request has its turn: one entry says so, takes the lock, and announces the first command where that is known.
+    /// Starts a request. A single Raft entry records its id, takes the lock, and announces the
+    /// first command if that is known.
     fn open(&mut self, context: Context<'_>, waiting: Waiting, out: &mut Vec<Effect>) {
         let Waiting {
             asker,
@@ -310,7 +319,8 @@ impl NodeCore {
         self.propose(expect, changes, then, out);
     }
 
-    /// Notes that a request is carried out, and whether those before it can still be repeated.
+    /// Returns the change that records the request id for deduplication. Earlier ids are dropped if
+    /// their requests can no longer be retried.
     fn carry_out(&mut self, context: Context<'_>, id: &RequestId) -> NodeChange {
         let before = std::mem::replace(&mut self.last_request, context.now);
         let repeated_within = context.knobs.lock_wait + REPEATED_WITHIN;
@@ -320,7 +330,7 @@ impl NodeCore {
         }
     }
 
-    /// What takes the lock for this work.
+    /// Returns the changes that take the lock for this work.
     pub(super) fn open_intent(
         &self,
         context: Context<'_>,
@@ -373,14 +383,14 @@ impl NodeCore {
     }
 }
 
-/// How a verb moves the provision state.
+/// Returns the provision state transitions that a verb causes.
 fn moves(node: &NodeRecord, verb: Verb, context: Context<'_>) -> Result<Vec<NodeChange>, Refused> {
     let by = |verb, target| NodeChange::Provision { verb, target };
     Ok(match verb {
         Verb::Abort => early_end::abort(node, context.environment())?,
         // Manual cleaning ends where it began.
         Verb::Clean => vec![by(verb, Some(ProvisionState::Manageable))],
-        // Nothing outside has to report before the steps go on.
+        // No external callback is needed before the steps continue.
         Verb::Unhold => vec![by(verb, None), by(Verb::Resume, None)],
         _ => vec![by(verb, None)],
     })

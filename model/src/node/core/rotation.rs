@@ -1,7 +1,9 @@
-//! A change of the BMC's password, in either order, and the count of refused logins (ADR 41).
+//! Rotation of the BMC password, whether the BMC or the node record is changed first, and the count
+//! of refused logins (ADR 41).
 //!
-//! The new password is tried once. If the BMC refuses it, the previous one is used, and new logins
-//! with it find out when the BMC has been changed: a successful login costs nothing of the budget.
+//! The new password is tried once. If the BMC refuses it, the previous password is used, and
+//! periodic fresh logins with it detect when the BMC has been changed. Successful logins do not
+//! count against the login budget.
 
 use super::login::Login;
 use super::{Context, Effect, NodeCore, Note, Phase, ReadError, sync};
@@ -14,30 +16,33 @@ use crate::node::record::NodeRecord;
 use crate::pool::Priority;
 use std::time::Duration;
 
-/// The time between two logins that check the previous password, at first.
+/// The initial time between two logins that check the previous password.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
-/// After this time it is checked once per sync interval: BMCs write each login to their logs.
+/// After this time the previous password is checked only once per sync interval, because BMCs log
+/// each login.
 const CHECK_OFTEN_FOR: Duration = Duration::from_secs(600);
 
-/// For this time after a switch, a refusal from the pool's breaker is about the other password.
+/// For this time after a switch of passwords, a refusal from the pool's circuit breaker refers to
+/// the other password.
 const SWITCH_TAKES: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// The in-memory state of a password rotation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rotation {
-    /// What is not in the record yet. Running work goes on with it.
+    /// The login state that is not stored in the record yet. Running work already uses it.
     report: Option<Box<LoginReport>>,
     uses_previous: bool,
-    /// When the other password was chosen, unless that has got its response.
+    /// When the core switched to the other password; `None` once the BMC has accepted or refused
+    /// it.
     switched_at: Option<Mono>,
     /// Calls up to this ticket were made with other credentials.
     outdated: Ticket,
-    /// The check that is under way.
+    /// The password check in flight.
     check: Option<Ticket>,
     /// When the next check is due.
     check_at: Mono,
-    /// The power state is read as soon as the report is in the record.
+    /// Whether to read the power state as soon as `report` is stored.
     wants_read: bool,
 }
 
@@ -71,7 +76,8 @@ impl NodeCore {
         let uses_previous = match report.stage {
             None | Some(Stage::Untried) => false,
             Some(Stage::InUse) => true,
-            // After the pause of a refusal both are tried again: some BMCs refuse a right password.
+            // After the backoff that follows a refusal, both passwords are tried again: some BMCs
+            // refuse a correct password.
             Some(Stage::Refused) => {
                 self.record.login_refused.is_some() && self.rotation.switched_at.is_none()
             }
@@ -83,18 +89,19 @@ impl NodeCore {
         self.rotation.report = (report != self.recorded_logins()).then(|| Box::new(report));
     }
 
-    /// The change that brings the record up to date. It is added to whatever is proposed next.
+    /// Returns the change that stores the login state. The change is added to the next proposal.
     pub(super) fn logins_change(&self) -> Option<NodeChange> {
         self.rotation.report.clone().map(NodeChange::Logins)
     }
 
-    /// Whether a user's request may cause a login after a refusal. It leaves one for new credentials.
+    /// Whether the login budget allows a user's request to retry a refused login. One attempt is
+    /// reserved for new credentials.
     pub(super) fn has_login_to_spare(&self, context: Context<'_>) -> bool {
         let window = context.knobs.login_window;
         budget_wait(self.logins().refused, 1, context.wall, window).is_none()
     }
 
-    /// The record has changed.
+    /// Updates the rotation state after the record has changed.
     pub(super) fn note_credentials(&mut self, now: Mono, is_reconfigured: bool) {
         let mut report = self.logins();
         let recorded = self.recorded_logins();
@@ -109,7 +116,8 @@ impl NodeCore {
         self.set_logins(report);
     }
 
-    /// Looks at the result of a call before the caller does. Returns what the caller gets, if anything.
+    /// Updates the rotation state from the result of a call, before the result is dispatched.
+    /// Returns the result to dispatch; `None` if it was consumed here.
     pub(super) fn note_password(
         &mut self,
         context: Context<'_>,
@@ -146,7 +154,7 @@ impl NodeCore {
             let words = "the BMC has refused one password; baton tries the other one";
             result = Err(ReadError::NoRoom(words.into()));
         } else if result.is_err() {
-            // Also the refusal of a call for which nothing waits.
+            // Record a refusal even if nothing waits for this call.
             self.note_login(&result);
         }
         if self.rotation.check.take_if(|one| *one == ticket).is_none() {
@@ -165,7 +173,7 @@ impl NodeCore {
         None
     }
 
-    /// The BMC has accepted the password in use.
+    /// Records that the BMC has accepted the password in use.
     fn accepted(&mut self, out: &mut Vec<Effect>) {
         if self.record.logins.is_none() && self.rotation.report.is_none() {
             return;
@@ -182,7 +190,7 @@ impl NodeCore {
         self.set_logins(report);
     }
 
-    /// The BMC has refused a login. Returns whether the call is to be repeated.
+    /// Records that the BMC has refused a login. Returns whether to retry the call.
     fn refused(
         &mut self,
         context: Context<'_>,
@@ -221,8 +229,8 @@ impl NodeCore {
         is_repeated
     }
 
-    /// When the password in use is checked next. A session stays valid after the BMC's password has
-    /// changed, so power sync would not notice.
+    /// Returns when the password in use is checked next. A BMC session stays valid after the
+    /// password has changed, so power sync would not notice the change.
     pub(super) fn password_check_due(&self) -> Option<Mono> {
         let node = &self.record;
         let is_wanted = node.previous_password().is_some()
@@ -231,7 +239,8 @@ impl NodeCore {
         (is_wanted && self.rotation.check.is_none()).then_some(self.rotation.check_at)
     }
 
-    /// Called while the core is idle and the record is up to date.
+    /// Starts a password check if one is due. Called while the core is idle and the record is up to
+    /// date.
     pub(super) fn check_password(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if std::mem::take(&mut self.rotation.wants_read) {
             self.due = context.now;

@@ -1,7 +1,8 @@
-//! A BMC does not respond: another conductor tries it, and the node moves if that succeeds (ADR 40).
+//! If a BMC does not respond, another conductor probes it, and the node moves there if the probe
+//! succeeds (ADR 40).
 //!
-//! Nothing is written unless a failure here, a success there and another failure here follow each
-//! other. A BMC that restarts or is dead moves nothing.
+//! Nothing is proposed unless a call fails here, a probe succeeds there, and another call fails
+//! here, in this order. So a BMC that restarts or is dead does not move its node.
 
 use super::{Context, Effect, NodeCore, Note, Phase, READ_LOST_AFTER, ReadError, Then, sync};
 use crate::command::NodeChange;
@@ -15,28 +16,33 @@ use crate::pool::Priority;
 use crate::port::node::Reach;
 use std::time::Duration;
 
-/// Conductors that are asked after the first failure: two may share a broken route.
+/// The number of conductors that probe after the first failure. One is not enough, because two
+/// conductors may share a broken route.
 const ROUND: usize = 2;
 
-/// If a conductor could not make its call, the next failure causes another probe, at most so often.
+/// If a conductor could not make its probe, the next failure causes another one, at most this many
+/// times.
 const REPEATS_MAX: u8 = 2;
 
-/// Afterwards one conductor is asked per so many failed calls: a dead rack gets a quarter more calls.
+/// After the first round, there is one probe per this many failed calls, so a dead rack gets 25 %
+/// more calls.
 const FAILURES_PER_PROBE: u32 = 4;
 
-/// Probes in a row that an avoided conductor must pass. One says little about a route that flaps.
+/// The number of consecutive probes that an avoided conductor must pass. A single one proves little
+/// about a flapping route.
 const PASSES_NEEDED: u8 = 2;
 
-/// The time between those probes if `power_failure_recovery_interval` is 0: the default of that.
+/// The time between the probes of avoided conductors if `power_failure_recovery_interval` is 0. It
+/// equals the default of that option.
 const RETURN_INTERVAL: Duration = Duration::from_secs(300);
 
-/// The time since the BMC last responded to this conductor.
+/// The probing state while the BMC does not respond to this conductor.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outage {
     step: Step,
     /// Failed calls since the last probe.
     failures: u32,
-    /// Probes so far. It selects the next conductor.
+    /// The number of probes so far, which selects the next conductor.
     probes: usize,
     /// Whether the first round has been made.
     has_round: bool,
@@ -47,25 +53,25 @@ pub(super) struct Outage {
 
 #[derive(Clone, Debug, Default)]
 enum Step {
-    /// For further failures.
+    /// Waiting for further failures.
     #[default]
     Waiting,
-    /// This many conductors are to be asked, one after another.
+    /// This many conductors are to probe, one after another.
     Due(usize),
-    /// One is asked, and so many are left.
+    /// A probe is in flight, and `left` more may follow.
     Asking {
         ticket: Ticket,
         left: usize,
         since: Mono,
     },
-    /// `host` has reached the BMC, so this conductor makes the same call. A read has less time, and
-    /// may fail merely because the BMC has become slow.
+    /// `host` has reached the BMC, so this conductor makes the same call to confirm that it cannot.
+    /// An ordinary read has a shorter timeout, and may fail merely because the BMC has become slow.
     Confirming {
         host: Box<str>,
         since: Mono,
         read: Read,
     },
-    /// The node is to move.
+    /// The node is to move, because the named conductor has reached the BMC and this one has not.
     Moving(Box<str>),
 }
 
@@ -81,7 +87,7 @@ impl Read {
     }
 }
 
-/// The way back to an avoided conductor.
+/// The state of the probes that check whether an avoided conductor can take the node back.
 #[derive(Clone, Debug)]
 pub(super) struct Return {
     probe: Read,
@@ -91,7 +97,8 @@ pub(super) struct Return {
 }
 
 impl NodeCore {
-    /// Looks at the result of a call. Returns whether nobody else waits for it.
+    /// Updates the outage state from the result of a call. Returns whether the call was this
+    /// module's confirmation, which nothing else waits for.
     pub(super) fn note_reach(
         &mut self,
         context: Context<'_>,
@@ -103,11 +110,12 @@ impl NodeCore {
         if let Some(Step::Confirming { read, .. }) = self.outage.as_mut().map(|one| &mut one.step)
             && *read == Read::Sent(ticket)
         {
-            // Unless the BMC was really called, which is found out below.
+            // Schedule a retry, in case the call was never sent. If it was, the `match` below
+            // replaces this state.
             *read = Read::At(context.now + RETRY_AFTER);
             is_own = true;
         }
-        // A BMC may be slow at its sensors alone.
+        // Ignore failed sensor calls: a BMC may be slow only at those.
         let counts = context.level >= detour::LEVEL && self.sensing_for(ticket).is_none();
         match result {
             Err(ReadError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
@@ -116,7 +124,7 @@ impl NodeCore {
                 let outage = self.outage.get_or_insert_default();
                 outage.failed(is_own, context.now - rtt);
             }
-            // A refusal, too, has come over a route that works.
+            // A refusal also proves that the route works.
             Ok(Answer::Power(_))
             | Err(ReadError::Bmc(BmcError::Refused { .. } | BmcError::Busy { .. })) => {
                 self.outage = None;
@@ -126,7 +134,7 @@ impl NodeCore {
         is_own
     }
 
-    /// Power sync sets a fault after its next failure, so another conductor is asked now.
+    /// Schedules a probe now, because power sync will set a fault after its next failure.
     pub(super) fn ask_before_fault(&mut self) {
         if let Some(outage) = &mut self.outage
             && matches!(outage.step, Step::Waiting)
@@ -135,7 +143,7 @@ impl NodeCore {
         }
     }
 
-    /// Whether another conductor is being asked, or has reached the BMC.
+    /// Whether another conductor is probing the BMC, or has reached it.
     pub(super) fn awaits_second_opinion(&self) -> bool {
         let step = self.outage.as_ref().map(|outage| &outage.step);
         matches!(
@@ -144,7 +152,7 @@ impl NodeCore {
         )
     }
 
-    /// The response to [`Effect::Probe`].
+    /// Handles the response to [`Effect::Probe`].
     pub(super) fn on_probed(
         &mut self,
         context: Context<'_>,
@@ -192,7 +200,8 @@ impl NodeCore {
                     Step::Waiting
                 }
             }
-            // The conductor is alone in its group. Asking again costs nothing.
+            // This conductor is alone in its group, so another round at the next failure costs
+            // nothing.
             None => {
                 outage.has_round = false;
                 Step::Waiting
@@ -200,7 +209,7 @@ impl NodeCore {
         };
     }
 
-    /// Does what is due.
+    /// Sends the probe or the confirmation that is due, or moves the node.
     pub(super) fn follow_route(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if !context.is_owner {
             return;
@@ -211,7 +220,7 @@ impl NodeCore {
         };
         let now = context.now;
         match &mut outage.step {
-            // The operator has decided, and has been told.
+            // An operator has pinned the node here, and the record already shows the broken route.
             Step::Due(_) if self.is_pinned_here(context) && self.record.avoids(context.host) => {
                 outage.step = Step::Waiting;
             }
@@ -245,7 +254,7 @@ impl NodeCore {
         self.outage = Some(outage);
     }
 
-    /// When [`Self::follow_route`] has something to do, unless a response comes first.
+    /// Returns when [`Self::follow_route`] has to run next, unless a response comes first.
     pub(super) fn route_due(&self, context: Context<'_>) -> Option<Mono> {
         let read = match self.outage.as_ref().map(|outage| &outage.step) {
             Some(Step::Confirming { read, .. }) => *read,
@@ -258,7 +267,8 @@ impl NodeCore {
         }
     }
 
-    /// The list of avoided conductors has changed, or the BMC is another one.
+    /// Resets the probing state, after the list of avoided conductors or the BMC settings have
+    /// changed.
     pub(super) fn restart_route(&mut self) {
         (self.outage, self.returning) = (None, None);
     }
@@ -275,7 +285,8 @@ impl NodeCore {
         matches!(self.phase, Phase::Idle) && !self.record.is_locked() && !self.is_held(context.now)
     }
 
-    /// Gives the node away, with its work if the next conductor can continue that.
+    /// Proposes to move the node away. Running work moves with it if the next conductor can resume
+    /// the work; otherwise the move waits.
     fn move_away(&mut self, context: Context<'_>, to: &str, out: &mut Vec<Effect>) {
         let mut changes = Vec::new();
         match std::mem::take(&mut self.phase) {
@@ -286,7 +297,7 @@ impl NodeCore {
             {
                 changes.push(NodeChange::ReleaseIntent(work.intent));
                 self.drop_work(&work, out);
-                // Else it would claim the lock that it has just released.
+                // Without a backoff, this core would claim the lock that it has just released.
                 self.hold(context);
             }
             other => {
@@ -309,7 +320,8 @@ impl NodeCore {
         context.now + self.detour().probe_interval(shortest)
     }
 
-    /// While the BMC responds here, the avoided conductors try it in turn.
+    /// Lets the avoided conductors probe in turn while the BMC responds to this conductor, and
+    /// takes those that pass off the list.
     fn follow_return(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let node = self.record.clone();
         let Some(detour) = node.detour.as_ref().filter(|one| !one.avoided.is_empty()) else {
@@ -337,7 +349,8 @@ impl NodeCore {
             if node.maintenance && !sync::needs_recovery(&node) || node.is_locked() {
                 way.probe = Read::At(next);
             } else if &**host == context.host {
-                // It has the node all the same, and its own reads tell.
+                // This conductor owns the node although it is avoided, so its own reads serve as
+                // the probe.
                 way.note(self.confirmed.is_some(), next);
             } else {
                 let ticket = self.contact.ticket();
@@ -353,11 +366,12 @@ impl NodeCore {
 }
 
 impl Outage {
-    /// A call that began at `started` got no response.
+    /// Records that a call which began at `started` got no response.
     fn failed(&mut self, is_confirmation: bool, started: Mono) {
         self.failures = self.failures.saturating_add(1);
         match &self.step {
-            // While the breaker is open, another call may always get the turn of the confirmation.
+            // While the circuit breaker is open, other calls may always take the one attempt that
+            // it allows, so their failure counts as confirmation too.
             Step::Confirming { host, since, read }
                 if is_confirmation || matches!(read, Read::At(_)) && started >= *since =>
             {

@@ -17,11 +17,12 @@ use crate::port::node::NodeRequest;
 
 /// Whether waiting work releases its lock for this request.
 pub(super) const fn suspends(request: &NodeRequest, level: u32) -> bool {
-    // The only verbs that a waiting state allows end the work, so nothing has to be stored for them.
+    // All verbs that a waiting state allows end the work, so they need no stored suspension and
+    // work at any feature level.
     level >= unfinished::LEVEL || matches!(request, NodeRequest::Provision { .. })
 }
 
-/// The verb whose work waits in this state. It names the purpose of the lock.
+/// Returns the verb whose work waits in this state. The verb names the purpose of the lock.
 const fn verb_of(state: ProvisionState) -> Option<Verb> {
     Some(match state {
         ProvisionState::WaitCallBack => Verb::Deploy,
@@ -34,7 +35,8 @@ const fn verb_of(state: ProvisionState) -> Option<Verb> {
 }
 
 impl NodeCore {
-    /// Releases the lock of work that waits for its machine; false if there is no such work.
+    /// Releases the lock of work that waits for its machine. Returns `false` if there is no such
+    /// work.
     pub(super) fn suspend(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let node = &self.record;
         let intent = match &self.phase {
@@ -52,19 +54,19 @@ impl NodeCore {
         true
     }
 
-    /// Continues suspended work, or fails it. A machine that was switched off stays off, and its node
-    /// waits until it is switched on or the state times out.
+    /// Continues suspended work, or fails it. A machine that was switched off stays off, and its
+    /// node waits until it is switched on or the state times out.
     pub(super) fn resume(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let node = &self.record;
         let Some(verb) = verb_of(node.provision_state) else {
             return false;
         };
         let expect = Some(node.revision);
-        // Below feature level 3, the mark of an abort is all that shows suspended work.
+        // Below feature level 3, the abort mark on the step is the only sign of suspended work.
         let is_to_end =
             || Flow::of(node.provision_state).is_some_and(|flow| steps::is_to_end(node, flow));
         let is_off = node.power_state == Some(PowerState::Off);
-        // A power-off whose lock was broken may have happened all the same.
+        // A power-off whose lock was broken may still have been executed.
         let is_unmet = node
             .power_source
             .is_some_and(|source| source.cause == PowerCause::Unmet);
@@ -88,7 +90,7 @@ impl NodeCore {
         let mut changes = vec![self.intent(context, kind, WORK_LIMIT, None, None)];
         changes.extend(left.change(node, context.level));
         if Ramdisk::of(node).is_none() {
-            // A power request has revoked its token, so the ramdisk is booted again.
+            // A power request has revoked the agent's token, so the ramdisk has to be booted again.
             changes.push(by(Verb::Resume));
         }
         self.lock_wanted = context.now;

@@ -1,4 +1,5 @@
-//! Power sync, fault and recovery (Ironic `conductor/manager.py:do_sync_power_state`, `_power_failure_recovery`).
+//! Power sync, fault and recovery (Ironic `conductor/manager.py:do_sync_power_state`,
+//! `_power_failure_recovery`).
 
 use super::{CONFIRM_AFTER, Context, Effect, NodeCore, Note, Phase, ReadError, Then, Why};
 use crate::command::NodeChange;
@@ -15,20 +16,22 @@ use crate::node::work::{self, RETRY_AFTER};
 use crate::pool::Priority;
 use std::time::Duration;
 
-/// After a transitional reading (`PoweringOn`), when to look again. Transitions take seconds to a minute.
+/// The delay before the next read after a transitional reading such as `PoweringOn`. Transitions
+/// take from seconds to a minute.
 const TRANSITION_AFTER: Duration = Duration::from_secs(5);
 
-/// A machine that has not done what it was asked for may do so later, for this long: some BMCs carry a request out minutes
-/// after they have refused it.
+/// For this long after a failed power request, the machine may still carry it out: some BMCs
+/// execute a request minutes after they have refused it.
 const LATE_MS_MAX: u64 = 3_600_000;
 
-/// Whether the node is in the automatic maintenance that recovery may end.
+/// Whether the node is in maintenance because of a power fault, which recovery may end.
 pub(super) fn needs_recovery(node: &NodeRecord) -> bool {
     node.maintenance && node.fault == Some(Fault::Power)
 }
 
 impl NodeCore {
-    /// Who reads the power state, and when it was confirmed last: what the staleness SLO counts.
+    /// Returns which mechanism reads the power state, and when the state was last confirmed. These
+    /// are the inputs of the staleness SLO.
     #[must_use]
     pub fn freshness(&self, context: Context<'_>) -> (Watch, Option<Mono>) {
         let watch = if needs_recovery(&self.record) {
@@ -45,7 +48,7 @@ impl NodeCore {
         (watch, self.confirmed.map(|(at, _)| at))
     }
 
-    /// The schedule's turn.
+    /// Starts the scheduled read for power sync or recovery, if the node needs one.
     pub(super) fn scheduled_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let why = if needs_recovery(&self.record) {
             context
@@ -68,7 +71,7 @@ impl NodeCore {
             (Some((why, priority)), PowerDriver::Ipmi | PowerDriver::Redfish) => {
                 self.read(context, why, priority, out);
             }
-            // Without a machine the record is the truth.
+            // A fake node has no machine, so its record is always correct.
             (Some(_), PowerDriver::Fake) => {
                 self.confirmed = Some((context.now, context.wall));
                 self.due = self.next_due(context);
@@ -106,7 +109,8 @@ impl NodeCore {
         self.phase = Phase::Idle;
         match result {
             Err(ReadError::NoRoom(_)) => self.hold(context),
-            // Something was done to the node while its BMC was asked, and the schedule has to say what that means.
+            // The node has changed while the read was in flight, so discard the result and run the
+            // schedule again.
             _ if !self.is_read_for(context, why) => self.due = context.now,
             _ if why == Why::Observe => self.observed(context, &result),
             Err(error) if self.is_not_yet_reachable(&error) => self.due = self.next_due(context),
@@ -127,14 +131,15 @@ impl NodeCore {
                         out,
                     );
                 }
-                // The machine is on its way; that agrees and disagrees with nothing.
+                // The power state is in transition, which neither confirms nor contradicts the
+                // record.
                 (_, None) => self.due = context.now + TRANSITION_AFTER,
             },
         }
     }
 
-    /// Whether an answer still means what the question was for: a node that was put into maintenance since, say, is
-    /// nobody's to force.
+    /// Whether the purpose of a read still applies. For example, power sync must not switch a node
+    /// that was put into maintenance meanwhile.
     pub(super) fn is_read_for(&self, context: Context<'_>, why: Why) -> bool {
         match why {
             Why::Sync | Why::Confirm(_) => context.is_synced(&self.record),
@@ -143,7 +148,8 @@ impl NodeCore {
         }
     }
 
-    /// What a look at a machine that somebody else is at brought. Agreement confirms; nothing else means anything.
+    /// Handles a read with `ReadPurpose::Observe`. A matching state confirms the record; any other
+    /// result is ignored.
     fn observed(&mut self, context: Context<'_>, result: &Result<PowerReading, ReadError>) {
         let seen = result.as_ref().ok().copied();
         let seen = seen.and_then(PowerState::from_reading);
@@ -153,7 +159,8 @@ impl NodeCore {
         self.due = self.next_due(context);
     }
 
-    /// A node whose state was never known and whose `driver_info` cannot be used yet is being set up; Ironic passes it by.
+    /// Whether the node is still being set up: its power state is unknown and its `driver_info` is
+    /// not usable yet. Ironic skips such nodes too.
     fn is_not_yet_reachable(&self, error: &ReadError) -> bool {
         self.record.power_state.is_none()
             && matches!(error.bmc(), Some(BmcError::Misconfigured { .. }))
@@ -194,8 +201,9 @@ impl NodeCore {
         let mut changes = Vec::from_iter(self.health_news(context));
         changes.extend(self.update_fault(context));
         changes.extend(self.log_news(context));
-        // Ironic clears any `last_error` here. A failed state keeps the reason for its failure, and nobody could read one
-        // that stood for a moment only: a power action often fails, or loses its lock, just before a scheduled read.
+        // Ironic clears any `last_error` here. baton keeps the error of a failed provision state,
+        // and keeps other errors for at least one interval so that users can read them: a power
+        // action often fails, or loses its lock, just before a scheduled read.
         let stale_error = self.record.last_error.is_some()
             && !self.record.provision_state.is_failed()
             && context.now.since(self.error_since)
@@ -211,7 +219,7 @@ impl NodeCore {
         }
     }
 
-    /// Two reads agreed with each other and not with the record.
+    /// Handles two reads that match each other but differ from the record.
     fn disagreed(
         &mut self,
         context: Context<'_>,
@@ -220,8 +228,8 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         self.confirmed = Some((context.now, context.wall));
-        // Reads that failed in an outage are no failed corrections. A fault would now forget that
-        // the machine ran.
+        // Reads that failed during an outage do not count as failed corrections. A fault now would
+        // lose the information that the machine was running.
         if self.was_unreachable && context.has_brake() {
             self.failures = 0;
         }
@@ -234,7 +242,7 @@ impl NodeCore {
             && !self.record.disable_power_off
             && recorded != PowerState::Error
             && !self.may_be_late(context)
-            // A held machine that changes has returned to its expected state.
+            // If a held machine changes its state, it has returned to the expected one.
             && self.record.held.is_none();
         if can_force {
             self.correct(context, recorded, out);
@@ -263,7 +271,8 @@ impl NodeCore {
             }
             return;
         }
-        // Without its lease a conductor counts for nobody: the cluster may have given the node to one that reads it.
+        // Failures do not count without a lease: the cluster may have moved the node to a conductor
+        // that can read it.
         if context.now >= context.lease_until {
             self.due = self.next_due(context);
             return;
@@ -285,7 +294,7 @@ impl NodeCore {
         }
     }
 
-    /// Retries are spent: automatic maintenance. The text is Ironic's.
+    /// Sets the power fault and maintenance after all retries have failed. The message is Ironic's.
     fn fault(
         &mut self,
         context: Context<'_>,
@@ -332,7 +341,8 @@ impl NodeCore {
         self.propose(Some(self.record.revision), changes, Then::Rest, out);
     }
 
-    /// Repairs what a crash between two entries may have left: work without its intent.
+    /// Ends an operation that the record shows without an intent, as a crash between two Raft
+    /// entries can leave it. Returns whether anything was proposed.
     pub(super) fn left_over(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let state = self.record.provision_state;
         let mut changes = Vec::new();
@@ -370,7 +380,8 @@ impl NodeCore {
         }
     }
 
-    /// Nothing more is tried for a moment: the log or the pool had no room.
+    /// Makes the core idle and starts nothing for `RETRY_AFTER`, for example after a failed
+    /// proposal or a full queue.
     pub(super) fn hold(&mut self, context: Context<'_>) {
         self.phase = Phase::Idle;
         self.hold_until = context.now + RETRY_AFTER;

@@ -1,7 +1,8 @@
-//! Takeover: what a new holder does with an intent that a former one left open.
+//! Takeover of an intent that a previous holder has left open.
 //!
-//! The intent is claimed, which raises the epoch; the BMC session of its last announced write is ended; and only then
-//! is the work resumed, finished by reading the machine, or parked as failed with the evidence.
+//! The new owner claims the intent, which increases the epoch, and ends the BMC session of the last
+//! announced command. Only then is the work resumed, completed by reading the machine, or failed
+//! with a message that states what is known.
 
 use super::{Context, Effect, NodeCore, Note, Then};
 use crate::command::NodeChange;
@@ -9,8 +10,9 @@ use crate::node::cleanup;
 use crate::node::intent::IntentKind;
 
 impl NodeCore {
-    /// The node has an open intent that this core does not work for: a former owner, or a former life of this one,
-    /// left it. Claim it first, so that the former holder is fenced in the log.
+    /// Claims an open intent that this core is not running: a previous owner, or a previous
+    /// incarnation of this conductor, has left it. The claim fences the previous holder in the Raft
+    /// log.
     pub(super) fn take_over(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let Some(intent) = &self.record.intent else {
             return;
@@ -35,7 +37,7 @@ impl NodeCore {
 mod tests {
     use crate::node::provision::{ProvisionState, Takeover, Verb};
 
-    /// The page for operators says what the table does, state by state.
+    /// The documentation for operators matches `at_takeover` for every state.
     #[test]
     fn the_page_says_what_the_table_does() {
         let page = include_str!("../../../../docs/explanation/takeover.md");

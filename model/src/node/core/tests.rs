@@ -1,4 +1,4 @@
-//! The core against the real `apply` and a scripted BMC, on a clock that the test moves.
+//! Tests of the core with the real `apply`, a scripted BMC and a simulated clock.
 
 mod asked;
 mod bios;
@@ -63,7 +63,7 @@ const SOFT_RESET: BmcCommand = BmcCommand::Power(PowerAction::SoftReset);
 const NMI: BmcCommand = BmcCommand::Power(PowerAction::Nmi);
 const NODE: NodeId = NodeId(Uuid::from_u128(42));
 
-/// One node, its owner's core, its BMC.
+/// The test harness: one node, the core of its owner, and a scripted BMC.
 struct World {
     state: ClusterState,
     index: u64,
@@ -72,56 +72,60 @@ struct World {
     now: Mono,
     lease_until: Mono,
     wake: Mono,
-    /// What the BMC answers.
+    /// The result of a power state read.
     bmc: Result<PowerReading, ReadError>,
-    /// What the BMC says of its maker, and how often it was asked.
+    /// The vendor that the BMC reports. `identified` counts the lookups.
     vendor: Option<Box<str>>,
     identified: u32,
     hardware: health::Hardware,
-    /// The task of each job, and the RAID controllers.
+    /// The task that the BMC reports for each job.
     task: Option<Task>,
     storage: Vec<Controller>,
-    /// Whether the BMC's machine follows commands, and how long it takes.
+    /// Whether the machine executes power commands. `pending` is the resulting state, and when it
+    /// is reached.
     obeys: bool,
     pending: Option<(Mono, PowerReading)>,
     acted: Vec<BmcCommand>,
     reads: u32,
     answers: Vec<(Asker, Result<NodeAnswer, NodeError>)>,
     log_down: bool,
-    /// The session that the BMC's client has; a later one after it ended.
+    /// The current BMC session. It is replaced when it is ended.
     session: BmcSession,
-    /// The sessions that were ended, and what the BMC says to the next end.
+    /// The BMC sessions that were ended. `end_session_result` is the result of further attempts.
     ended: Vec<BmcSession>,
     ends: Result<(), ReadError>,
-    /// What becomes of the next command.
+    /// The results of the next commands; `Ok` when the queue is empty.
     takes: VecDeque<Result<(), ReadError>>,
-    /// What it says to every question, if not what follows.
+    /// If set, the error of reads such as those of boot state, firmware and tasks, and of agent
+    /// calls.
     silence: Option<ReadError>,
-    /// Until then the BMC says this to everything.
+    /// Until this time, every call to the BMC fails with this error.
     away: (Mono, ReadError),
-    /// What the BMC says about firmware, and from when on it says something else.
+    /// The firmware data that the BMC reports. `findings_later` replaces it at a given time.
     findings: Findings,
     registry: Answer,
     findings_later: Option<(Mono, Findings)>,
-    /// What the BMC says the machine is made of.
+    /// The inventory that the BMC reports.
     inventory: Inventory,
-    /// What the BMC says about booting.
+    /// The boot state that the BMC reports.
     boots: Result<BootState, ReadError>,
     notes: Vec<Note>,
     is_owner: bool,
     other_holds: bool,
     requests: u32,
-    /// Reads that wait for their answers while the BMC takes its time.
+    /// If set, reads of the power and boot state get no response, and their tickets are collected
+    /// in `unanswered`.
     takes_its_time: bool,
     unanswered: Vec<Ticket>,
-    /// Nodes that have this one as their parent, what relatives were asked, and what becomes of it.
+    /// Whether the node has children. `switched` collects the requests to related nodes, and
+    /// `relatives` is their result.
     has_children: bool,
     switched: Vec<(RequestId, PowerRequest)>,
     relatives: Option<Result<(), Box<str>>>,
     /// The deploy agent in the machine.
     agent: deployment::Agent,
     usual_boot: Option<Duration>,
-    /// What two other conductors find at the BMC, and how often they were asked.
+    /// The result of a probe by either of two other conductors. `probes` counts the probes.
     peer: Option<Reach>,
     probes: u32,
 }
@@ -250,7 +254,7 @@ impl World {
         world
     }
 
-    /// A new core from the replicated record, as after a crash or a takeover.
+    /// Builds a new core from the replicated record, as after a crash or a takeover.
     fn rebuild(&mut self) {
         let record = self.state.node(NODE).expect("the node exists").clone();
         self.core = NodeCore::new(record, self.context(), FirstRead::WithinInterval, 1000);
@@ -324,7 +328,7 @@ impl World {
         self.tell_record();
     }
 
-    /// An administrator breaks the lock, if there is one.
+    /// Breaks the lock as an administrator would, if there is one.
     fn break_lock(&mut self) {
         if let Some(command) = early_end::break_lock(&self.state, self.record(), "it hung") {
             self.commit(Command::LockBreak(command));
@@ -332,7 +336,7 @@ impl World {
         }
     }
 
-    /// The answer to a read that was asked a while ago.
+    /// Delivers the response to an earlier power state read.
     fn read_is(&mut self, ticket: Ticket, result: Result<PowerReading, ReadError>) {
         let session = Some(self.session.clone());
         self.step(Input::Answer {
@@ -342,7 +346,7 @@ impl World {
         });
     }
 
-    /// The owner changes its node, outside of what the core does.
+    /// Commits changes as the owner, bypassing the core.
     fn act(&mut self, changes: Vec<NodeChange>) {
         let epoch = self.record().epoch;
         self.commit(Command::NodeAct(ActOnNode {
@@ -358,7 +362,7 @@ impl World {
         self.record().last_error.as_deref()
     }
 
-    /// Severity and text of each row of the node's history, the oldest first.
+    /// Returns the severity and the text of each row of the node's history, oldest first.
     fn history(&self) -> Vec<(String, String)> {
         let rows = self.state.objects().of_node(NODE, Kind::History, None);
         let word = |body: &serde_json::Map<String, serde_json::Value>, key: &str| {
@@ -391,7 +395,7 @@ impl World {
         );
     }
 
-    /// What the machine answers to a question besides the power state.
+    /// Returns the response to a read other than of the power state, or to an agent call.
     fn tells(&mut self, call: &Call) -> Result<Answer, ReadError> {
         if let Some(error) = &self.silence {
             return Err(error.clone());
@@ -409,7 +413,7 @@ impl World {
         }
     }
 
-    /// A command reaches the machine.
+    /// Simulates a command at the BMC, and asserts that the core was allowed to send it.
     fn sent(&mut self, command: BmcCommand, session: &BmcSession) -> Result<Answer, ReadError> {
         let intent = self.record().intent.as_ref();
         let intent = intent.expect("a write needs an open intent");
@@ -447,7 +451,7 @@ impl World {
         Ok(Answer::Done)
     }
 
-    /// What the machine answers.
+    /// Returns the simulated response to any call.
     fn answer_to(&mut self, call: Call) -> Result<Answer, ReadError> {
         if self.now < self.away.0 && !matches!(call, Call::Agent(_)) {
             return Err(self.away.1.clone());
@@ -582,7 +586,7 @@ impl World {
         }
     }
 
-    /// Lets time pass, waking the core when it wants to be woken.
+    /// Advances the clock, and wakes the core each time its timer is due.
     fn advance(&mut self, span: Duration) {
         let end = self.now + span;
         for _ in 0..100_000 {
@@ -806,7 +810,7 @@ fn transitional_readings_end_no_wait_and_a_machine_that_does_not_obey_fails_the_
     assert_eq!(world.record().target_power_state, None);
 }
 
-/// Some operating systems take longer to shut down than anybody waits.
+/// Some operating systems take longer to shut down than any timeout.
 #[test]
 fn a_machine_that_follows_a_request_after_its_end_is_not_switched_back() {
     for breaks in [false, true] {
@@ -825,7 +829,7 @@ fn a_machine_that_follows_a_request_after_its_end_is_not_switched_back() {
         world.advance(Duration::from_secs(200));
         assert_eq!(world.record().power_state, Some(PowerState::Off));
         assert_eq!(world.acted, Vec::new(), "nobody asked for that");
-        // From here on the recorded state is kept again.
+        // From here on, power sync enforces the recorded state again.
         world.obeys = true;
         world.bmc = Ok(PowerReading::On);
         world.advance(Duration::from_secs(200));
@@ -833,7 +837,7 @@ fn a_machine_that_follows_a_request_after_its_end_is_not_switched_back() {
     }
 }
 
-/// A later request says what is wanted.
+/// A later successful request defines the wanted state again.
 #[test]
 fn after_a_request_that_worked_the_recorded_state_is_kept_again() {
     let mut world = World::new(|_| {});
@@ -1040,7 +1044,7 @@ fn undeploy_switches_off_and_forgets_the_instance() {
         verb: Verb::Delete,
         arguments: crate::json::Json::EMPTY,
     };
-    // Without an address the machine would run on, and its instance be forgotten.
+    // Without a BMC address, the instance would be removed while the machine keeps running.
     world.request(1, delete.clone());
     assert!(
         matches!(&world.answers[..], [(1, Err(NodeError::Refused(refused)))] if refused.text.contains("ipmi_address"))
@@ -1085,8 +1089,9 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// Whatever happens, a write has an open intent, a lease and the present tenure (asserted in `World::step`), and
-/// once faults end the node comes to rest: unlocked, without a target, freshly confirmed.
+/// Checks that every command has an open intent, a lease and the current epoch (asserted in
+/// `World::sent`), and that once the faults end the node becomes stable: unlocked, without a target
+/// state, and recently confirmed.
 fn comes_to_rest(events: Vec<Event>) {
     let mut world = World::new(|_| {});
     for (asker, event) in events.into_iter().enumerate() {
@@ -1143,7 +1148,7 @@ fn comes_to_rest(events: Vec<Event>) {
     assert!(!record.maintenance);
     let confirmed = world.core.confirmed_at().expect("confirmed");
     assert!(world.now.since(confirmed) <= Duration::from_secs(121));
-    // The machine ends as recorded.
+    // The machine ends up in the recorded state.
     let actual = world.machine().ok().and_then(PowerState::from_reading);
     assert_eq!(actual, world.record().power_state);
 }
@@ -1167,12 +1172,13 @@ fn a_request_without_lease_and_log_comes_to_rest() {
     ]);
 }
 
-// --- Compute events -------------------------------------------------------------------------------
+// --- Compute
+// events -------------------------------------------------------------------------------
 
 const INSTANCE: Uuid = Uuid::from_u128(9);
 
 impl World {
-    /// Tells compute: the event that waited, which is then done.
+    /// Takes the pending power event from the outbox, and marks it as delivered.
     fn told(&mut self) -> Option<(PowerState, PowerCause)> {
         let event = self.state.outbox_of(INSTANCE)?.clone();
         self.commit(Command::EventsDone(vec![EventDone {
@@ -1185,7 +1191,8 @@ impl World {
     }
 }
 
-/// Every path that changes the recorded power state of a node with an instance, and the event that it must make.
+/// Each path that changes the recorded power state of a node with an instance causes exactly one
+/// power event.
 #[test]
 fn no_path_that_changes_the_power_state_is_silent_and_none_speaks_twice() {
     type Path = fn(&mut World);
@@ -1204,7 +1211,8 @@ fn no_path_that_changes_the_power_state_is_silent_and_none_speaks_twice() {
         world.advance(Duration::from_secs(5));
     };
     let short_circuit: Path = |world| {
-        // The machine is off already; only the record has to follow (Ironic tells nobody).
+        // The machine is already off, so only the record changes. Ironic sends no event in this
+        // case.
         world.bmc = Ok(PowerReading::Off);
         world.power(1, PowerRequest::Off);
         world.advance(Duration::from_secs(5));

@@ -10,12 +10,12 @@ use crate::node::queued::{Queued, Turn};
 use crate::node::work;
 use crate::port::node::NodeRequest;
 
-/// The second in a queue looks this many times per interval whether it is first, which slows the
-/// queue by a twentieth on average.
+/// How often per start interval the second node in a queue checks whether it has become first. This
+/// polling slows the queue by 5 % on average.
 const LOOKS_PER_INTERVAL: u32 = 10;
 
 impl NodeCore {
-    /// The queue entry for a request that has to wait for its turn.
+    /// Returns the queue entry if the request has to wait for its turn in the rack.
     pub(super) fn paced(&self, context: Context<'_>, request: &NodeRequest) -> Option<Queued> {
         let node = &self.record;
         let (request, timeout_s, caller) = match *request {
@@ -30,7 +30,7 @@ impl NodeCore {
         let is_paced = context.level >= corrections::LEVEL
             && request.target() == PowerState::On
             && PowerDriver::of(node).has_bmc()
-            // A child has waited for its turn already.
+            // The child node that sends this request has already waited for its turn.
             && caller != Caller::Relative
             // Waiting work takes its lock again as soon as the request has been served.
             && !node.provision_state.is_waiting();
@@ -43,13 +43,13 @@ impl NodeCore {
         })
     }
 
-    /// Notes since when the node is first in its queue.
+    /// Tracks since when the node is first in its queue.
     pub(super) fn note_turn(&mut self, context: Context<'_>) {
         let since = self.first_since.unwrap_or(context.now);
         self.first_since = (context.turn == Some(Turn::Behind(0))).then_some(since);
     }
 
-    /// When the queued change may begin, or its turn is looked at again.
+    /// Returns when the queued change may begin, or when to check its position again.
     pub(super) fn turn_due(&self, context: Context<'_>) -> Option<Mono> {
         let queued = self.record.queued.as_ref()?;
         let interval = context.knobs.safeguards.start_interval;
@@ -61,8 +61,8 @@ impl NodeCore {
         })
     }
 
-    /// Begins the queued change if it is due; false if there is none. Power sync pauses while one
-    /// waits, so that a slow BMC does not hold up the queue.
+    /// Begins the queued change if it is due. Returns `false` only if no change is queued, so power
+    /// sync pauses while one waits, and a slow BMC does not hold up the queue.
     pub(super) fn take_turn(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let Some(queued) = self.record.queued.as_deref().cloned() else {
             return false;
@@ -80,7 +80,7 @@ impl NodeCore {
         }
         let waits_for_parent = context.parent.is_some_and(|parent| parent.is_starting);
         if is_correction && waits_for_parent && queued.rack.is_some() {
-            // Power sync leaves a child alone until its parent is on.
+            // Power sync does not start a child until its parent is on.
             let requeue = vec![NodeChange::Queue(Some(queued))];
             self.first_since = None;
             self.propose(expect, requeue, Then::Rest, out);
@@ -101,7 +101,7 @@ impl NodeCore {
         true
     }
 
-    /// The queued change is not allowed any more.
+    /// Removes a queued change that is no longer allowed, and stores the reason in `last_error`.
     pub(super) fn cancel_turn(&mut self, cause: &str, out: &mut Vec<Effect>) {
         let error = self.record.queued.as_ref().map(|one| one.failure(cause));
         let changes = vec![NodeChange::Queue(None), NodeChange::LastError(error)];

@@ -1,5 +1,5 @@
-//! Who made the BMC or its machine: asked once, after the first confirmed read, and kept in `properties.vendor` as Ironic
-//! does. What an operator wrote there is never overwritten.
+//! Looks up the vendor of the BMC or its machine once, after the first confirming read, and stores
+//! it in `properties.vendor` as Ironic does. A value that an operator has set is never overwritten.
 
 use super::{Context, Effect, NodeCore, Phase, Then};
 use crate::command::NodeChange;
@@ -16,24 +16,26 @@ use std::time::Duration;
 
 /// The key in `properties`.
 const KEY: &str = "vendor";
-/// A new owner does not ask sooner: right after a takeover there is more urgent work at every BMC.
+/// How long a new owner delays the lookup: right after a takeover, every BMC has more urgent calls
+/// to handle.
 const ASK_FIRST: Duration = Duration::from_secs(30);
-/// A BMC that did not say who made it is asked again after this long: a firmware update may have taught it.
+/// The delay before a lookup that returned no vendor is retried. A firmware update may have added
+/// the information.
 const ASK_AGAIN: Duration = Duration::from_secs(3600);
 
-/// What is known of the maker.
+/// The state of the vendor lookup.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Maker {
-    /// It is in the record.
+    /// The record has the vendor.
     Known,
-    /// It may be asked for from this time on.
+    /// The lookup may start at this time.
     AskAt(Mono),
-    /// It has been asked for, at this time.
+    /// The lookup was sent with this ticket, at this time.
     Asked(Ticket, Mono),
 }
 
 impl Maker {
-    /// What `node` tells, seen at `now`.
+    /// Returns the initial state for `node`.
     pub(super) fn of(node: &NodeRecord, now: Mono) -> Self {
         if is_named(&node.properties) {
             Self::Known
@@ -47,9 +49,9 @@ impl Maker {
     }
 }
 
-/// Whether the properties name a vendor. Ironic takes an empty one for none.
+/// Whether the properties name a vendor. As in Ironic, an empty string counts as none.
 fn is_named(properties: &Json) -> bool {
-    // Nearly all nodes have it or lack the very word, so the parsing is rare.
+    // The substring check avoids parsing the JSON of nodes without this key.
     properties.as_str().contains("\"vendor\"")
         && match properties.to_map().get(KEY) {
             Some(Value::String(vendor)) => !vendor.is_empty(),
@@ -59,8 +61,8 @@ fn is_named(properties: &Json) -> bool {
 }
 
 impl NodeCore {
-    /// Asks who made the BMC if the record does not tell. Called when the record and the machine agree and nothing else
-    /// is to be done.
+    /// Starts the lookup if the record has no vendor. Called when a read matches the record and
+    /// nothing else is to be done.
     pub(super) fn ask_for_maker(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let due = match self.maker {
             Maker::Known => return,
@@ -90,7 +92,8 @@ impl NodeCore {
             return;
         };
         if !matches!(self.phase, Phase::Idle) || self.record.intent.is_some() || !context.is_owner {
-            // Something more important began meanwhile; the next quiet read asks again.
+            // Something more important has started meanwhile. Repeat the lookup after the next
+            // matching read.
             self.maker = Maker::AskAt(Mono(0));
             return;
         }

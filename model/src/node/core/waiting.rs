@@ -1,8 +1,8 @@
-//! Waiting states have a time limit at whoever owns the node.
+//! Timeouts of the waiting provision states, which the owner of the node enforces.
 //!
-//! The limit counts from the last sign of life that this owner saw, or from when it became the owner: no wall clock takes
-//! part, and a takeover grants the full time once more. Source of limits and texts: Ironic
-//! `conductor/manager.py:_check_deploy_timeouts` and its relatives.
+//! A timeout counts from the last sign of life that this owner saw, or from when it became the
+//! owner. So the wall clock is not involved, and a takeover restarts the timeout. Source of limits
+//! and messages: Ironic `conductor/manager.py:_check_deploy_timeouts` and similar functions.
 
 use super::{Context, Effect, Knobs, NodeCore, Then};
 use crate::env::Mono;
@@ -12,18 +12,19 @@ use crate::node::record::NodeRecord;
 use crate::node::steps::{self, Flow, Progress};
 use std::time::Duration;
 
-/// Whether somebody has heard of the waiting machine: it moved on, or its agent's notes changed.
+/// Whether a change of the record restarts the timeout, for example a state transition or new data
+/// from the agent.
 pub(super) fn is_sign_of_life(old: &NodeRecord, new: &NodeRecord) -> bool {
     old.provision_state != new.provision_state
         || old.provision_updated_at != new.provision_updated_at
         || old.driver_internal_info != new.driver_internal_info
         // Work that holds the lock has its own limits.
         || old.has_provision_lock()
-        // Maintenance stops the clock.
+        // The timeout does not run during maintenance.
         || old.maintenance != new.maintenance
 }
 
-/// The limit of a state, and what is said when it has passed.
+/// Returns the timeout of the node's state, and the error message for its expiry.
 fn limit(node: &NodeRecord, knobs: &Knobs) -> Option<(Duration, String)> {
     let waits = &knobs.waits;
     let ramdisk = |work: &str, of: &str| {
@@ -51,7 +52,7 @@ fn limit(node: &NodeRecord, knobs: &Knobs) -> Option<(Duration, String)> {
     }
 }
 
-/// The running step, if the node waits for one.
+/// Returns the suffix of the error message that names the running step; empty if there is none.
 fn waits_on(node: &NodeRecord) -> String {
     let step = Flow::of(node.provision_state)
         .and_then(|flow| Progress::of(node, flow).running().map(steps::name));
@@ -59,7 +60,7 @@ fn waits_on(node: &NodeRecord) -> String {
 }
 
 impl NodeCore {
-    /// When the patience with a waiting node ends, and what is said then.
+    /// Returns when the node's waiting state times out, and the error message for that case.
     pub(super) fn patience_ends(&self, knobs: &Knobs) -> Option<(Mono, String)> {
         if self.record.maintenance {
             return None;
@@ -68,7 +69,7 @@ impl NodeCore {
         Some((self.waiting_since + span, text))
     }
 
-    /// Fails a node that has waited for too long.
+    /// Fails the node if its waiting state has timed out. Returns whether it did.
     pub(super) fn end_of_patience(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let Some((_, text)) = self
             .patience_ends(context.knobs)

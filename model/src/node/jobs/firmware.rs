@@ -1,4 +1,5 @@
-//! The arguments of firmware steps (Ironic `redfish/firmware_utils.py`), and how an update shows in the versions.
+//! The arguments of firmware steps (Ironic `redfish/firmware_utils.py`), and the check of an update
+//! against the firmware versions.
 
 use crate::json::Json;
 use crate::machine::{Findings, FirmwareSource};
@@ -6,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Files in one step. A server has about a dozen parts with firmware.
+/// The maximum number of files in one step. A server has about a dozen components with firmware.
 const FILES_MAX: usize = 32;
-/// Longest `wait`: several times what a server needs to start.
+/// The longest `wait`, in seconds: several times the boot time of a server.
 const WAIT_S_MAX: u64 = 3600;
-/// Longest file name that a BMC is told. Some take 255 characters for the whole address.
+/// The longest file name that is sent to a BMC. Some accept only 255 characters for the whole URL.
 const NAME_MAX: usize = 100;
 
 /// Versions by component.
@@ -22,12 +23,13 @@ pub(in crate::node) struct Update {
     #[serde(flatten)]
     pub(in crate::node) source: FirmwareSource,
     pub(in crate::node) component: Option<Box<str>>,
-    /// Seconds to let pass after its task.
+    /// Seconds to wait after the BMC's task for this file has finished.
     pub(in crate::node) wait: Option<u64>,
     pub(in crate::node) targets: Option<Vec<Box<str>>>,
 }
 
-/// The files of a step. The error follows the name of the step.
+/// Parses the files of a step. An error is the rest of a sentence that begins with the name of the
+/// step.
 pub(in crate::node) fn wanted(step: &Value) -> Result<Vec<Update>, String> {
     let (key, needed) = if step["interface"] == "firmware" {
         ("settings", "component")
@@ -67,7 +69,7 @@ pub(in crate::node) fn wanted(step: &Value) -> Result<Vec<Update>, String> {
     Ok(all)
 }
 
-/// The versions that a BMC has told.
+/// Extracts the firmware versions from the data of a BMC.
 pub(in crate::node) fn versions(found: &Findings) -> Versions {
     let components = found.firmware.iter().flat_map(Json::to_map);
     components
@@ -111,7 +113,7 @@ impl Update {
         self.component.as_deref() == Some("bmc")
     }
 
-    /// The name of the file. BMCs tell the kind of firmware by its ending.
+    /// Returns the sanitized file name. BMCs detect the kind of firmware by its extension.
     pub(in crate::node) fn name(&self) -> String {
         let path = self.source.url.split(['?', '#']).next().unwrap_or_default();
         let mut name = path
@@ -127,7 +129,7 @@ impl Update {
         }
     }
 
-    /// Its component with the version before it, if the BMC tells that.
+    /// Returns the component and its version before the update, if the BMC has reported one.
     pub(in crate::node) fn former<'a>(
         &self,
         before: &'a Versions,
@@ -135,7 +137,8 @@ impl Update {
         before.get_key_value(self.component.as_deref()?)
     }
 
-    /// What is wrong if the BMC shows network cards, and the one of this file is not among them: its result could not be checked.
+    /// Returns an error if the BMC lists network cards but not the one that this file is for,
+    /// because the update could not be verified.
     pub(in crate::node) fn unknown_card(&self, shown: &Versions) -> Option<String> {
         let is_card = |name: &&str| name.starts_with("nic:");
         let name = self.component.as_deref().filter(is_card)?;
@@ -144,7 +147,8 @@ impl Update {
             .then(|| format!("the machine has no {name}, but {}", cards.join(", ")))
     }
 
-    /// Whether it is installed. `is_confirmed`: its task has succeeded.
+    /// Checks that the update is installed, by comparing the versions. `is_confirmed` is set if the
+    /// BMC's task has succeeded.
     pub(in crate::node) fn shows(
         &self,
         before: &Versions,

@@ -1,9 +1,11 @@
-//! `raid.clear_foreign_configuration`: frees disks that have volumes of another controller. No other step does that.
+//! `raid.clear_foreign_configuration`: frees disks that have volumes of another controller. No
+//! other step does that.
 
 use crate::machine::{Controller, Drive, Job};
 use serde_json::Value;
 
-/// The controller that the step is limited to. The error follows the name of the step.
+/// Parses the controller that the step is limited to. An error is the rest of a sentence that
+/// begins with the name of the step.
 pub(in crate::node) fn wanted(step: &Value) -> Result<Option<String>, String> {
     // A mistyped argument must not clear all controllers.
     let mut given = step["args"].as_object().into_iter().flatten();
@@ -13,7 +15,7 @@ pub(in crate::node) fn wanted(step: &Value) -> Result<Option<String>, String> {
     Ok(step["args"]["controller"].as_str().map(str::to_owned))
 }
 
-/// The jobs of the step.
+/// Returns one job for each selected controller that has foreign disks.
 pub(in crate::node) fn jobs(step: &Value, found: &[Controller]) -> Result<Vec<Job>, String> {
     let named = wanted(step)?;
     let is_meant = |one: &Controller| named.as_deref().is_none_or(|id| *one.id == *id);

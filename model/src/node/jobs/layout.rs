@@ -1,17 +1,18 @@
-//! Which volumes a RAID step deletes, and of which disks it creates new ones. The keys are those of Ironic's
-//! `raid_config_schema.json`.
+//! Decides which volumes a RAID step deletes, and on which disks it creates new ones. The keys are
+//! those of Ironic's `raid_config_schema.json`.
 //!
-//! The whole layout is calculated before the first job, so nothing is deleted for a layout that does not fit.
+//! The whole layout is calculated before the first job, so nothing is deleted for a layout that
+//! does not fit.
 
 use crate::machine::{Controller, Drive, Job, NewVolume, Volume};
 use crate::node::record::NodeRecord;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Logical disks in one step: as many as common controllers hold.
+/// The maximum number of logical disks in one step, which is what common controllers support.
 const VOLUMES_MAX: usize = 64;
 
-/// Ironic's name of each level, Redfish's, and the least number of disks.
+/// For each RAID level: its name in Ironic, its name in Redfish, and the minimum number of disks.
 pub(super) const LEVELS: [(&str, &str, usize); 8] = [
     ("JBOD", Volume::JBOD, 1),
     ("0", "RAID0", 1),
@@ -39,13 +40,13 @@ struct Logical {
     physical_disks: Vec<Box<str>>,
 }
 
-/// What a step asks for.
+/// The RAID layout that a step requests.
 pub(in crate::node) struct Layout {
     deletes: bool,
     disks: Vec<Logical>,
 }
 
-/// Physical disks that new volumes are on.
+/// A set of physical disks that holds one or more new volumes.
 struct Group<'a> {
     controller: &'a Controller,
     drives: Vec<&'a Drive>,
@@ -65,8 +66,9 @@ fn logical_disks(node: &NodeRecord, step: &Value) -> Vec<Value> {
     }
 }
 
-/// Whether the step is about software RAID, which the deploy agent makes. A deletion is, unless the node names a hardware volume: whoever
-/// has never asked for one does not expect to lose those that the machine came with.
+/// Whether the step is for software RAID, which the deploy agent handles. A deletion counts as
+/// software RAID unless the node's RAID configuration names a hardware volume: a user who has never
+/// requested one does not expect to lose the volumes that the machine came with.
 pub(in crate::node) fn is_software(node: &NodeRecord, step: &Value) -> bool {
     let is_soft = |disk: &Value| disk["controller"] == "software";
     let wanted = logical_disks(node, step);
@@ -81,7 +83,8 @@ pub(in crate::node) fn is_software(node: &NodeRecord, step: &Value) -> bool {
     wanted.iter().any(is_soft)
 }
 
-/// What a step asks for. The error follows the name of the step.
+/// Parses the layout that a step requests. An error is the rest of a sentence that begins with the
+/// name of the step.
 pub(in crate::node) fn wanted(node: &NodeRecord, step: &Value) -> Result<Layout, String> {
     let mut disks = Vec::new();
     if step["step"] == "delete_configuration" {
@@ -120,7 +123,8 @@ pub(in crate::node) fn wanted(node: &NodeRecord, step: &Value) -> Result<Layout,
     if disks.iter().filter(|disk| disk.is_root_volume).count() > 1 {
         return Err("can create only one root volume.".to_owned());
     }
-    // Named disks are not given to others, and `MAX` takes what is left.
+    // Place volumes with named physical disks first, so that no other volume takes those disks, and
+    // `MAX` sizes last, because they take the remaining space.
     disks.sort_by_key(|disk| {
         (
             disk.physical_disks.is_empty(),
@@ -178,7 +182,8 @@ impl Logical {
             .or(self.number_of_physical_disks)
     }
 
-    /// How many of so many disks hold data; `None` if the level cannot have so many. 5+0 and 6+0 have two spans.
+    /// Returns how many of `count` disks hold data; `None` if the RAID level does not allow that
+    /// count. 5+0 and 6+0 have two spans.
     fn data_disks(&self, count: usize) -> Option<u64> {
         let (least, is_even) = (self.level()?.1, count.is_multiple_of(2));
         let data = match self.raid_level.as_str() {
@@ -223,7 +228,7 @@ impl Logical {
 }
 
 impl Layout {
-    /// The jobs that bring it about.
+    /// Returns the jobs that create this layout.
     pub(in crate::node) fn jobs(&self, controllers: &[Controller]) -> Result<Vec<Job>, String> {
         let mut jobs = Vec::new();
         for controller in controllers.iter().filter(|_| self.deletes) {
@@ -271,7 +276,7 @@ impl Layout {
         Ok(jobs)
     }
 
-    /// Why this physical disk is not free for this logical one.
+    /// Returns the reason why `drive` cannot be used for the logical disk; `None` if it is free.
     fn obstacle<'a>(
         &self,
         disk: &Logical,
@@ -284,7 +289,7 @@ impl Layout {
         }
         let may_convert =
             disk.physical_disks.contains(&drive.id) && disk.raid_type() != Volume::JBOD;
-        // A volume that names none of these disks may be on any of them.
+        // A volume that lists none of the controller's disks may be on any of them.
         let is_known = |path| controller.drives.iter().any(|one| &one.path == path);
         let volumes = controller.volumes.iter();
         let mut volumes = volumes.filter(|volume| {
@@ -300,7 +305,7 @@ impl Layout {
         drive.unfit.as_deref().or(used)
     }
 
-    /// The fewest and smallest free disks of one kind that are enough.
+    /// Chooses the fewest and smallest free disks of one kind that are sufficient.
     fn choose<'a>(
         &self,
         disk: &'a Logical,

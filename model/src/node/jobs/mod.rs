@@ -1,4 +1,5 @@
-//! Steps that consist of jobs of the BMC: what their arguments ask for, and how far they are. `work::jobs` carries them out.
+//! The arguments and the stored progress of steps that consist of BMC jobs. `work::jobs` runs the
+//! jobs.
 
 pub(super) mod firmware;
 pub(super) mod foreign;
@@ -12,24 +13,26 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::VecDeque;
 
-/// The key of [`Jobs`] in the running step of a list. So it leaves the record together with the list.
+/// The key of [`Jobs`] in the running step of a step list, so that the progress is removed from the
+/// record together with the list.
 pub(super) const KEY: &str = "bmc_jobs";
 
-/// Which jobs a step has.
+/// The kind of jobs that a step consists of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum JobStep {
     /// An update for each file in its arguments.
     Firmware,
-    /// One for each volume that is deleted or created.
+    /// One job for each volume that is deleted or created.
     Raid,
-    /// One for each RAID controller with foreign disks.
+    /// One job for each RAID controller with foreign disks.
     Foreign,
-    /// These.
+    /// A fixed list of jobs.
     Fixed(&'static [Job]),
 }
 
 impl JobStep {
-    /// Whether the node can do the step with these arguments. The error follows the name of the step.
+    /// Checks that the node can run the step with these arguments. An error is the rest of a
+    /// sentence that begins with the name of the step.
     pub(super) fn check(self, node: &NodeRecord, step: &Value) -> Result<(), String> {
         match self {
             Self::Fixed(_) => return Ok(()),
@@ -49,74 +52,76 @@ impl JobStep {
 /// A job in the list of a step.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum Planned {
-    /// Its job has the address of the conductor that sends it.
+    /// A firmware update. Its `Job` is built only when it is sent, because it contains the URL of
+    /// the sending conductor.
     Update(Update),
     Job(Job),
 }
 
-/// How far the first job is.
+/// The stage of the current job, which is the first in `Jobs::left`.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) enum Stage {
-    /// Its file is fetched.
+    /// The firmware file is being fetched.
     #[default]
     Fetch,
-    /// The versions before it are read.
+    /// The firmware versions before the update are being read.
     Look,
-    /// It is sent, unless the lock has announced it already.
+    /// The job is sent, unless the lock shows that it was already announced.
     Send,
-    /// Its task is polled.
+    /// The BMC's task for the job is being polled.
     Watch,
-    /// The machine was switched off for it, and is switched on.
+    /// The machine was switched off for the job, and is being switched on.
     Start,
-    /// The machine is read until it shows the result.
+    /// The BMC is polled until it shows the result of the job.
     Verify,
 }
 
-/// What is known of the first job.
+/// The progress of the current job.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Current {
     pub(super) stage: Stage,
-    /// Tells its announcement from that of any other job.
+    /// Distinguishes the announcement of this job from that of any other job.
     pub(super) id: u64,
-    /// Part of the address of its file, which nobody can guess. The API masks keys with this name.
+    /// The unguessable part of the URL of the job's file. The API masks keys with this name.
     pub(super) token: Box<str>,
     pub(super) file: Option<FirmwareFile>,
     pub(super) before: Versions,
-    /// `None` after it was sent: nobody knows whether the BMC has got it.
+    /// The BMC's response to the job. If it is `None` after the job was sent, it is unknown whether
+    /// the BMC has received the job.
     pub(super) receipt: Option<Receipt>,
-    /// The BMC has said that it succeeded.
+    /// Whether the BMC has reported success.
     pub(super) is_confirmed: bool,
     pub(super) was_restarted: bool,
-    /// The task of its upload, once only the last bytes are left to send.
+    /// The task of the file upload, once only the last bytes are left to send.
     pub(super) upload: Option<Box<str>>,
 }
 
-/// How far a step is.
+/// The progress of a step that consists of jobs.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Jobs {
     pub(super) left: VecDeque<Planned>,
     pub(super) current: Current,
-    /// How often the file of the first job has not reached the BMC.
+    /// How often the transfer of the current job's file to the BMC has failed.
     pub(super) failed_transfers: u8,
-    /// The paths of the volumes before the first job.
+    /// The paths of the volumes before the current job.
     pub(super) volumes: Vec<Box<str>>,
 }
 
 impl Jobs {
-    /// As a step has it; `None` before its jobs are planned.
+    /// Reads the progress from a step; `None` if its jobs are not planned yet.
     pub(super) fn of(step: &Value) -> Option<Result<Self, serde_json::Error>> {
         step.get(KEY).map(Self::deserialize)
     }
 }
 
-/// The steps of all flows in `driver_internal_info`.
+/// Returns the steps of all flows in `driver_internal_info`.
 fn all_steps(info: &Map<String, Value>) -> impl Iterator<Item = &Value> {
     let lists = Flow::ALL.map(|flow| info.get(&format!("{}_steps", flow.as_str())));
     let lists = lists.into_iter().flatten().filter_map(Value::as_array);
     lists.flatten()
 }
 
-/// Whether the lock of the node has announced the job of this id.
+/// Whether the job with this id is the command that is announced in the node's lock.
 pub(super) fn is_announced(node: &NodeRecord, id: u64) -> bool {
     let write = node
         .intent
@@ -125,7 +130,7 @@ pub(super) fn is_announced(node: &NodeRecord, id: u64) -> bool {
     matches!(write.map(|write| &write.command), Some(BmcCommand::Job(job)) if job.0 == id)
 }
 
-/// Whether the BMC may have got a firmware or RAID job whose result has not been seen.
+/// Whether the BMC may have received a firmware or RAID job whose result has not been verified.
 #[must_use]
 pub fn may_be_running(node: &NodeRecord) -> bool {
     let info = node.driver_internal_info.to_map();
@@ -144,7 +149,7 @@ pub fn may_be_running(node: &NodeRecord) -> bool {
     })
 }
 
-/// The firmware that the BMC of this node may fetch now with this token.
+/// Returns the firmware file that the node's BMC may download now with this token.
 #[must_use]
 pub fn offered(node: &NodeRecord, token: &str) -> Option<(FirmwareSource, FirmwareFile)> {
     let info = node.driver_internal_info.to_map();

@@ -1,4 +1,4 @@
-//! How a RAID job shows in the volumes of a machine, and what the record says about them.
+//! Verifies RAID jobs against the volumes of a machine, and stores the volumes in the record.
 
 use super::layout::LEVELS;
 use crate::command::NodeChange;
@@ -9,7 +9,7 @@ use crate::node::raid;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 
-/// The paths of all volumes.
+/// Returns the paths of all volumes except JBOD disks.
 pub(in crate::node) fn paths(controllers: &[Controller]) -> Vec<Box<str>> {
     let volumes = controllers
         .iter()
@@ -21,7 +21,8 @@ pub(in crate::node) fn paths(controllers: &[Controller]) -> Vec<Box<str>> {
         .collect()
 }
 
-/// Whether the job is done, and the root volume if it has made that. `before`: the [`paths`] before it.
+/// Checks that the job's result is visible. Returns the new volume if the job has created the root
+/// volume. `before` holds the [`paths`] from before the job.
 pub(in crate::node) fn shows<'a>(
     job: &Job,
     before: &[Box<str>],
@@ -82,7 +83,8 @@ fn describe(controller: &Controller, volume: &Volume) -> Value {
     disk
 }
 
-/// What records the volumes. `root` was just created as the root volume.
+/// Returns the changes that store the volumes in `raid_config`. `root` is the root volume if it was
+/// just created.
 pub(in crate::node) fn record(
     node: &NodeRecord,
     controllers: &[Controller],
@@ -118,7 +120,8 @@ pub(in crate::node) fn record(
     let mut node = node.clone();
     if let Some(former) = former {
         let mut properties = node.properties.to_map();
-        // A hint of the operator may name a disk that is still there.
+        // A root device hint that the operator has set may name a disk that still exists, so keep
+        // it.
         if properties.get("root_device") == former.get("root_device_hint") {
             properties.remove("root_device");
         }

@@ -1,7 +1,7 @@
-//! Which steps a node has: those that the conductor carries out by itself, those of the fake interfaces, and those that a BMC
-//! carries out without the deploy agent.
+//! The catalog of steps: those that the conductor runs itself, those of the fake interfaces, and
+//! those that a BMC runs without the deploy agent.
 //!
-//! Everything else needs the deploy agent or a vendor's interface, whose seat is here.
+//! Any other step is left to the deploy agent. Add the steps of vendor interfaces here.
 
 use super::{BiosChange, Flow, Kind, speed_select};
 use crate::command::NodeChange;
@@ -18,20 +18,20 @@ use crate::node::record::NodeRecord;
 use crate::object::Kind as ObjectKind;
 use serde_json::Value;
 
-/// A step of an interface.
+/// The definition of one step of a hardware interface.
 pub(super) struct Known {
     pub(super) interface: &'static str,
-    /// The implementation that has it.
+    /// The implementation of the interface that has this step, such as `redfish`.
     pub(super) of: &'static str,
     pub(super) step: &'static str,
     pub(super) flows: &'static [Flow],
-    /// In automated cleaning and in deployment; 0: only when asked for.
+    /// The priority in automated cleaning and in deployment. A step with 0 only runs on request.
     pub(super) priority: u64,
     pub(super) abortable: bool,
     pub(super) kind: Kind,
 }
 
-/// A step of a fake interface.
+/// Defines a step of a fake interface.
 const fn fake(
     interface: &'static str,
     step: &'static str,
@@ -49,7 +49,7 @@ const fn fake(
     }
 }
 
-/// A step that changes a real BIOS. Nobody aborts it while its machine restarts.
+/// Defines a step that changes a real BIOS. It cannot be aborted, because it restarts the machine.
 const fn bios(step: &'static str, change: BiosChange) -> Known {
     Known {
         of: "redfish",
@@ -59,7 +59,7 @@ const fn bios(step: &'static str, change: BiosChange) -> Known {
     }
 }
 
-/// A step that consists of jobs of the BMC.
+/// Defines a step that consists of BMC jobs.
 const fn job(
     interface: &'static str,
     step: &'static str,
@@ -74,12 +74,12 @@ const fn job(
     }
 }
 
-/// The same without arguments.
+/// Defines a management step that consists of a fixed list of BMC jobs, and has no arguments.
 const fn fixed(step: &'static str, flows: &'static [Flow], jobs: &'static [Job]) -> Known {
     job("management", step, flows, JobStep::Fixed(jobs))
 }
 
-/// The step that clears the event log, of this management interface.
+/// Defines the step that clears the event log, for one implementation of the management interface.
 const fn clear_log(of: &'static str) -> Known {
     Known {
         of,
@@ -88,7 +88,7 @@ const fn clear_log(of: &'static str) -> Known {
     }
 }
 
-/// A step of a deployment that writes an image.
+/// Defines a step of the deploy interface `direct`, which writes an image.
 const fn direct(step: &'static str, priority: u64, kind: Kind) -> Known {
     Known {
         of: "direct",
@@ -101,7 +101,8 @@ const MANUAL: &[Flow] = &[Flow::Clean, Flow::Deploy, Flow::Service];
 const NOT_DEPLOY: &[Flow] = &[Flow::Clean, Flow::Service];
 const NOT_SERVICE: &[Flow] = &[Flow::Clean, Flow::Deploy];
 
-/// Steps of the fake interfaces (Ironic `drivers/modules/fake.py`), and those that need no agent (Ironic `redfish/bios.py`).
+/// Steps of the fake interfaces (Ironic `drivers/modules/fake.py`), and those that need no agent
+/// (Ironic `redfish/bios.py`).
 pub(super) const ALL: &[Known] = &[
     fake("deploy", "deploy", &[Flow::Deploy], 100),
     // Ironic `agent.py`. Its `switch_to_tenant_network` (30) is a part of `tear_down_agent` here.
@@ -133,7 +134,8 @@ pub(super) const ALL: &[Known] = &[
         kind: Kind::SpeedSelect,
         ..fake("management", speed_select::STEP, &[Flow::Deploy], 0)
     },
-    // Nova switches the machine off as soon as a deployment fails, and the BMC may still be writing then.
+    // Not allowed in a deployment: Nova switches the machine off as soon as a deployment fails,
+    // when the BMC may still be writing.
     job("firmware", "update", NOT_DEPLOY, JobStep::Firmware),
     job(
         "management",
@@ -173,7 +175,7 @@ pub(super) const ALL: &[Known] = &[
     ),
 ];
 
-/// Every step of every interface: its name, the implementation that has it, and a flow that allows it.
+/// Lists each step's name and implementation, once for each flow that allows the step.
 pub fn all_steps() -> impl Iterator<Item = (String, &'static str, Flow)> {
     ALL.iter().flat_map(|known| {
         let name = format!("{}.{}", known.interface, known.step);
@@ -182,10 +184,10 @@ pub fn all_steps() -> impl Iterator<Item = (String, &'static str, Flow)> {
     })
 }
 
-/// The step that carries BIOS settings.
+/// The name of the step that applies a BIOS or RAID configuration.
 const APPLY: &str = "apply_configuration";
 
-/// The step of this node's interfaces.
+/// Returns the definition of a step for this node's interfaces.
 fn find(node: &NodeRecord, step: &Value) -> Option<&'static Known> {
     let (interface, name) = (word(step, "interface"), word(step, "step"));
     ALL.iter().find(|known| {
@@ -196,8 +198,9 @@ fn find(node: &NodeRecord, step: &Value) -> Option<&'static Known> {
     })
 }
 
-/// Whether a step with the name of a job means the step of the deploy agent. Most Redfish nodes have the RAID interface `redfish`
-/// without anybody's choice, and what deletes their software RAID in automated cleaning must not delete their hardware RAID.
+/// Whether a step runs in the deploy agent although the catalog has a BMC step of the same name.
+/// Most Redfish nodes have the RAID interface `redfish` by default, and the step that deletes their
+/// software RAID in automated cleaning must not delete their hardware RAID.
 fn is_left_to_agent(node: &NodeRecord, kind: Kind, step: &Value) -> bool {
     let is_automated = Flow::of(node.provision_state) == Some(Flow::Clean)
         && node.target_provision_state != Some(ProvisionState::Manageable);
@@ -208,14 +211,14 @@ fn is_left_to_agent(node: &NodeRecord, kind: Kind, step: &Value) -> bool {
     is_automated || kind == JobStep::Raid && !has_begun && layout::is_software(node, step)
 }
 
-/// The name of the node's interface of this kind.
+/// Returns the implementation that the node uses for an interface.
 pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
     let interfaces = &node.interfaces;
     match kind {
         "bios" => &interfaces.bios,
-        // Neither writes to a disk.
+        // Like `ramdisk`, a boot from a volume writes to no local disk.
         "deploy" if boots_from_volume(node) => "ramdisk",
-        // Images of whole disks are all that it could find.
+        // Only whole-disk images are supported, so `autodetect` always means `direct`.
         "deploy" if &*interfaces.deploy == "autodetect" => "direct",
         "deploy" => &interfaces.deploy,
         "firmware" => &interfaces.firmware,
@@ -227,23 +230,23 @@ pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
     }
 }
 
-/// A step as it is stored: an object with `interface` and `step`.
+/// Returns a string field of a step, such as `interface` or `step`; empty if it is missing.
 pub(super) fn word<'a>(step: &'a Value, key: &str) -> &'a str {
     step.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Whether an agent that runs in the machine cleans and services the node, and deploys it if need be.
+/// Whether the deploy agent cleans and services the node, and deploys it if necessary.
 pub(crate) fn uses_agent(node: &NodeRecord) -> bool {
     matches!(interface_of(node, "deploy"), "direct" | "ramdisk")
 }
 
-/// How messages name a step that is kept as text.
+/// Returns the name for messages of a step that is stored as JSON text.
 #[must_use]
 pub fn name_of(step: &Json) -> String {
     name(&Value::Object(step.to_map()))
 }
 
-/// How messages name a step.
+/// Returns the name of a step for messages: `interface.step`.
 pub(crate) fn name(step: &Value) -> String {
     let (interface, step) = (word(step, "interface"), word(step, "step"));
     if interface.is_empty() {
@@ -253,7 +256,7 @@ pub(crate) fn name(step: &Value) -> String {
     }
 }
 
-/// What a step of this node does; `None` if the node has no such step.
+/// Returns the kind of a step for this node; `None` if the node has no such step.
 pub(crate) fn kind(node: &NodeRecord, flow: Flow, step: &Value) -> Option<Kind> {
     let reserved = match word(step, "step") {
         "power_on" => Some(Kind::Power(PowerRequest::On)),
@@ -281,18 +284,18 @@ pub(crate) fn kind(node: &NodeRecord, flow: Flow, step: &Value) -> Option<Kind> 
     }
     match find(node, step) {
         Some(known) => known.flows.contains(&flow).then_some(known.kind),
-        // Only the agent can tell whether it has this step.
+        // Whether the agent has this step is only known once it has listed its steps.
         None => (uses_agent(node) && !word(step, "interface").is_empty()).then_some(Kind::Agent),
     }
 }
 
-/// Whether a step is to be done at the node's child nodes, and not at the node.
+/// Whether a step runs on the node's child nodes instead of the node itself.
 #[must_use]
 pub fn is_for_children(step: &Value) -> bool {
     step["execute_on_child_nodes"] == true
 }
 
-/// The child nodes that a step is limited to.
+/// Returns the child nodes that a step is limited to.
 #[must_use]
 pub fn named_children(step: &Value) -> Option<Vec<NodeId>> {
     let named = step["limit_child_node_execution"].as_array()?;
@@ -300,7 +303,7 @@ pub fn named_children(step: &Value) -> Option<Vec<NodeId>> {
     Some(ids.map(NodeId).collect())
 }
 
-/// What is wrong with the arguments of a step, if anything is.
+/// Returns an error message if the arguments of a step are invalid.
 pub(super) fn wrong_arguments(step: &Value) -> Option<&'static str> {
     if step.get(jobs::KEY).is_some() {
         return Some("has the key bmc_jobs, which only baton writes.");
@@ -312,7 +315,7 @@ pub(super) fn wrong_arguments(step: &Value) -> Option<&'static str> {
     applies.then(|| bios::wanted(step).err()).flatten()
 }
 
-/// What a step of a fake interface leaves beside the record.
+/// Returns the BIOS settings that a step of the fake BIOS interface stores for the node.
 pub(crate) fn fake_findings(node: &NodeRecord, step: &Value) -> Option<NodeChange> {
     let known = find(node, step).filter(|known| (known.interface, known.of) == ("bios", "fake"))?;
     let body = match known.step {
@@ -324,7 +327,7 @@ pub(crate) fn fake_findings(node: &NodeRecord, step: &Value) -> Option<NodeChang
     Some(NodeChange::Findings { kind, body })
 }
 
-/// Why the fake interface that is to do this step fails at it, if it was told to.
+/// Returns the injected error if the fake interface that runs this step is configured to fail.
 pub(crate) fn fake_failure(node: &NodeRecord, step: &Value) -> Option<String> {
     let interface = match kind(node, Flow::Service, step) {
         Some(Kind::Power(_)) => {
@@ -352,14 +355,15 @@ pub(crate) fn fake_failure(node: &NodeRecord, step: &Value) -> Option<String> {
 /// Whether a user may abort while the step waits.
 pub(super) fn is_abortable(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
     if is_agents_own(node, flow, step) {
-        // It is marked once the agent is there. Before that it has not begun.
+        // The step gets its `abortable` flag when the agent lists its steps. Until then it has not
+        // begun, so it can be aborted.
         let is_there = Ramdisk::of(node).is_some_and(|boot| boot.listed(flow).is_some());
         return step["abortable"] == true || !is_there;
     }
     find(node, step).is_none_or(|known| known.abortable)
 }
 
-/// Whether only the deploy agent knows what this step does.
+/// Whether the step is not in the catalog, and is defined only by the deploy agent.
 pub(super) fn is_agents_own(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
     find(node, step).is_none() && kind(node, flow, step) == Some(Kind::Agent)
 }

@@ -1,4 +1,4 @@
-//! What an interruption needs to know about the running step, and how a flow leaves the record.
+//! Handles the running step when work is interrupted, and removes a flow's steps from the record.
 
 use super::Flow;
 use super::catalog::{is_abortable, is_agents_own};
@@ -10,10 +10,11 @@ use crate::node::ramdisk::Ramdisk;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 
-/// The mark of a step after which its flow is to end.
+/// The key that marks a step after which its flow is aborted.
 const ABORT_AFTER: &str = "abort_after";
 
-/// What has the flow end after the running step, if that step must not be interrupted.
+/// Returns the change that aborts the flow after the running step; `None` if that step can be
+/// aborted at once, or no step runs.
 pub(crate) fn end_later(node: &NodeRecord) -> Option<NodeChange> {
     let flow = Flow::of(node.provision_state)?;
     let progress = Progress::of(node, flow);
@@ -24,7 +25,7 @@ pub(crate) fn end_later(node: &NodeRecord) -> Option<NodeChange> {
     Some(NodeChange::Step { flow, step })
 }
 
-/// Whether a user wants the flow to end after the running step.
+/// Whether a user has requested to abort the flow after the running step.
 pub(crate) fn is_to_end(node: &NodeRecord, flow: Flow) -> bool {
     let step = match flow {
         Flow::Clean => &node.clean_step,
@@ -44,8 +45,9 @@ pub(crate) fn has_begun(node: &NodeRecord, flow: Flow) -> bool {
     step.is_some_and(|step| !is_agents_own(node, flow, step) || is_listed())
 }
 
-/// Forgets the steps of a flow that the node leaves for the state `to`, however that comes about.
-/// The next flow of this kind would run them: old steps of a manual cleaning erase disks.
+/// Removes the steps of a flow that the node leaves for the state `to`, for whatever reason.
+/// Otherwise the next flow of this kind would run them, and old steps of a manual cleaning may
+/// erase disks.
 pub(crate) fn leave_steps(node: &mut NodeRecord, to: ProvisionState) {
     let flow = Flow::of(node.provision_state).filter(|flow| Flow::of(to) != Some(*flow));
     if let Some(flow) = flow {
@@ -53,7 +55,7 @@ pub(crate) fn leave_steps(node: &mut NodeRecord, to: ProvisionState) {
     }
 }
 
-/// What forgets the ramdisk of a node, if it has one.
+/// Returns the change that removes the node's ramdisk state, if it has any.
 pub(crate) fn forget_ramdisk(node: &NodeRecord) -> Option<NodeChange> {
     Ramdisk::of(node).map(|_| NodeChange::ForgetRamdisk)
 }

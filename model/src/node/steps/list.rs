@@ -1,4 +1,5 @@
-//! The lists of steps that nobody wrote out: automated cleaning and deployment.
+//! Builds the step lists that users do not specify in full: those of automated cleaning and
+//! deployment.
 
 use super::catalog::{ALL, interface_of, is_agents_own, kind, name, name_of, word};
 use super::progress::Progress;
@@ -9,7 +10,7 @@ use crate::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Interfaces in the order in which equal priorities run (Ironic `conductor/steps.py`).
+/// The order of interfaces among steps of equal priority (Ironic `conductor/steps.py`).
 const ORDER: [&str; 7] = [
     "vendor",
     "power",
@@ -20,7 +21,7 @@ const ORDER: [&str; 7] = [
     "raid",
 ];
 
-/// The node's own steps of a flow that run without being asked for.
+/// Returns the catalog steps that run by default in this flow for the node's interfaces.
 fn own(node: &NodeRecord, flow: Flow) -> Vec<Value> {
     ALL.iter()
         .filter(|known| known.flows.contains(&flow) && known.priority > 0)
@@ -54,8 +55,8 @@ fn sort(steps: &mut [Value]) {
     steps.sort_by_key(|step| (std::cmp::Reverse(priority(step)), place(step)));
 }
 
-/// The steps of automated cleaning, in order: those of the node's interfaces, and those that the deploy agent `offers`.
-/// `priorities` replace theirs, by `interface.step`.
+/// Returns the steps of automated cleaning in order: those of the node's interfaces, and those that
+/// the deploy agent `offers`. `priorities` overrides their priorities, by `interface.step`.
 #[must_use]
 pub fn automated(
     node: &NodeRecord,
@@ -74,16 +75,18 @@ pub fn automated(
     steps
 }
 
-/// Whether a step that the deploy agent offers runs without being asked for: it is the work of an interface that the agent
-/// carries out for this node (Ironic `agent_base.get_steps` and who calls it).
+/// Whether a step that the deploy agent offers runs by default: it has a priority, and belongs to
+/// an interface that the agent implements for this node (Ironic `agent_base.get_steps` and its
+/// callers).
 fn is_due(node: &NodeRecord, offer: &Value) -> bool {
     let interface = word(offer, "interface");
     let is_agents = interface == "deploy" || interface_of(node, interface) == "agent";
     is_agents && priority(offer) > 0
 }
 
-/// The steps of a flow once the deploy agent has told what it `offers`. Those that have begun stay. The others come from the user,
-/// and automated cleaning and deployments get what the agent wants to do besides.
+/// Returns the steps of a flow after the deploy agent has listed the steps that it `offers`. Steps
+/// that have begun and steps from the user are kept. Automated cleaning and deployment also get the
+/// agent's default steps.
 pub(crate) fn with_offers(
     node: &NodeRecord,
     progress: &Progress,
@@ -114,7 +117,8 @@ pub(crate) fn with_offers(
         }
         Flow::Clean | Flow::Service => all.extend_from_slice(rest),
     }
-    // An agent runs in the machine of a tenant, and must not say which files baton serves.
+    // The agent runs on a tenant's machine, so it must not be able to choose the files that baton
+    // serves.
     for step in all
         .iter_mut()
         .skip(begun.len())
@@ -122,7 +126,8 @@ pub(crate) fn with_offers(
     {
         step.remove(jobs::KEY);
     }
-    // Whoever wrote a step, only the agent knows whether it may be interrupted (Ironic `_validate_user_step`).
+    // Only the agent decides whether its steps are abortable, even if a user has requested them
+    // (Ironic `_validate_user_step`).
     let own = all
         .iter_mut()
         .filter(|step| is_agents_own(node, flow, step));
@@ -134,7 +139,7 @@ pub(crate) fn with_offers(
     all
 }
 
-/// Whether a step of this flow that has not begun is for the deploy agent.
+/// Whether a remaining step of this flow needs the deploy agent.
 #[must_use]
 pub fn needs_agent_again(node: &NodeRecord, flow: Flow) -> bool {
     let progress = Progress::of(node, flow);
@@ -144,7 +149,7 @@ pub fn needs_agent_again(node: &NodeRecord, flow: Flow) -> bool {
         .any(|kind| matches!(kind, Kind::Agent | Kind::FinishDisk))
 }
 
-/// The first of these steps that the deploy agent is to do and does not offer.
+/// Returns the name of the first step that needs the deploy agent but is not among its `offers`.
 pub(crate) fn unlisted(
     node: &NodeRecord,
     flow: Flow,
@@ -159,8 +164,8 @@ pub(crate) fn unlisted(
     names.find(|name| !offers.contains(name))
 }
 
-/// The steps of a deployment, in order: the node's own, changed by templates and then by what the user asked for.
-/// A priority of 0 leaves a step out.
+/// Returns the steps of a deployment in order: the node's default steps, overridden by deploy
+/// templates and then by the user's steps. A priority of 0 disables a step.
 #[must_use]
 pub fn deploy(node: &NodeRecord, arguments: &Map<String, Value>) -> Vec<Value> {
     let wishes = wishes(arguments);
@@ -172,14 +177,15 @@ pub fn deploy(node: &NodeRecord, arguments: &Map<String, Value>) -> Vec<Value> {
     steps
 }
 
-/// The names of the steps that a deployment is to leave out, also if the deploy agent offers them.
+/// Returns the names of the disabled deploy steps, which are skipped even if the deploy agent
+/// offers them.
 pub(super) fn left_out(arguments: &Map<String, Value>) -> Vec<String> {
     let wishes = wishes(arguments);
     let unwanted = wishes.iter().filter(|step| priority(step) == 0);
     unwanted.map(name).collect()
 }
 
-/// What templates and the user say about deploy steps. The user has the last word.
+/// Merges the deploy steps of templates and of the user. The user's steps take precedence.
 fn wishes(arguments: &Map<String, Value>) -> Vec<Value> {
     let mut wishes: Vec<Value> = Vec::new();
     for key in ["template_steps", "deploy_steps"] {

@@ -1,9 +1,9 @@
-//! The steps engine: what a node's clean, deploy and service steps are, in which order they run, and what is known about
-//! them after a takeover.
+//! The clean, deploy and service steps of a node: which ones exist, in which order they run, and
+//! whether they can be resumed after a takeover.
 //!
-//! The list of a flow and the place in it are kept in `driver_internal_info`, the running step in `clean_step`,
-//! `deploy_step` or `service_step`, as Ironic does. Each step is written there before it begins, so whoever owns the
-//! node next knows which one was running ([`after_takeover`]).
+//! As in Ironic, a flow's step list and the current index are stored in `driver_internal_info`, and
+//! the running step in `clean_step`, `deploy_step` or `service_step`. Each step is stored before it
+//! begins, so the next owner of the node knows which one was running ([`after_takeover`]).
 
 mod catalog;
 mod interruption;
@@ -33,7 +33,7 @@ pub use request::{LESSEE, check, wanted};
 pub use runbook::CleaningRunbooks;
 
 impl Flow {
-    /// The flow whose steps a state runs, waits for or holds.
+    /// Returns the flow that a working, waiting or hold state belongs to.
     #[must_use]
     pub const fn of(state: ProvisionState) -> Option<Self> {
         match state {
@@ -51,70 +51,72 @@ impl Flow {
     }
 }
 
-/// What is done to BIOS settings.
+/// The kind of change to the BIOS settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BiosChange {
-    /// Some get other values.
+    /// Sets some settings to new values.
     Apply,
-    /// All get those of the factory.
+    /// Resets all settings to the factory defaults.
     Reset,
 }
 
-/// What a step does.
+/// The operation that a step performs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// Brings the machine into a power state.
     Power(PowerRequest),
-    /// Brings the node's child nodes into a power state, and not the node.
+    /// Brings the node's child nodes into a power state, but not the node itself.
     Children(PowerRequest),
-    /// Stops until a user says `unhold`.
+    /// Stops the flow until a user requests `unhold`.
     Hold,
-    /// Lets so many seconds pass.
+    /// Waits for this many seconds.
     Wait(u32),
-    /// Changes BIOS settings, which takes a restart.
+    /// Changes BIOS settings, which requires a restart.
     Bios(BiosChange),
-    /// Chooses a performance profile of the processors, for their next start.
+    /// Selects the Intel Speed Select profile of the processors for the next boot.
     SpeedSelect,
-    /// Has the BMC carry out jobs.
+    /// Runs jobs on the BMC.
     Jobs(JobStep),
     /// Clears the event log of the BMC.
     ClearLog,
     /// Boots the ramdisk with the deploy agent.
     Ramdisk,
-    /// Boots the medium or the volume that the instance consists of, now and from now on.
+    /// Boots the instance from its live medium or its volume, and makes that boot device
+    /// persistent.
     LiveMedium,
-    /// Something that the deploy agent does.
+    /// Runs a step in the deploy agent.
     Agent,
     /// Makes the written disk bootable.
     FinishDisk,
-    /// Switches the machine off, and has it boot from its disk from now on.
+    /// Switches the machine off, and makes its disk the persistent boot device.
     EndRamdisk,
-    /// Something that a fake interface does at once.
+    /// A step of a fake interface that needs no callback.
     Instant,
-    /// Something that goes on after the conductor has let go of the node; its end is reported later.
+    /// A step that continues after the conductor has released the lock. Its end is reported later.
     Asynchronous,
 }
 
 impl Kind {
-    /// Whether a step that was interrupted may simply be run again. A machine that was being restarted may have come
-    /// back already; restarting it once more is not what was asked for.
+    /// Whether an interrupted step may simply be run again. A reboot may not: the machine may have
+    /// restarted already, and a second restart was not requested.
     #[must_use]
     pub const fn is_repeatable(self) -> bool {
         match self {
             Self::Power(PowerRequest::On | PowerRequest::Off | PowerRequest::SoftOff)
-            // Their owners know a request that they have had.
+            // The owners of the children deduplicate the request by its id.
             | Self::Children(_)
             | Self::ClearLog
             | Self::Hold
             | Self::Wait(_)
             | Self::SpeedSelect
-            // Settings that are there already are not told again, and a reset changes nothing the second time.
+            // Settings that are already applied are not sent again, and a second reset changes
+            // nothing.
             | Self::Bios(_)
-            // The record says how far each job is.
+            // The record has the progress of each job.
             | Self::Jobs(_)
-            // The agent knows what it has done.
+            // The agent keeps the results of the commands that it has run.
             | Self::Ramdisk
-            // It keeps nothing, so another start loses nothing.
+            // A live medium keeps no state, so another boot loses nothing.
             | Self::LiveMedium
             | Self::Agent
             | Self::FinishDisk

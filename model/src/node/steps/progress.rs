@@ -1,4 +1,4 @@
-//! Where a flow stands, read from the record and written back into it.
+//! Reads the progress of a flow from the record, and builds the changes that update it.
 
 use super::catalog::{kind, name};
 use super::{Flow, Kind};
@@ -8,12 +8,13 @@ use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value};
 
-/// The names of steps that a user has switched off.
+/// The key suffix for the names of the steps that a user has disabled.
 const LEFT_OUT: &str = "steps_left_out";
-/// Set where automated cleaning does what a runbook says, and nothing that the deploy agent wants to do besides.
+/// The key suffix that is set if automated cleaning runs only the steps of a runbook, without the
+/// default steps of the deploy agent.
 const BY_RUNBOOK: &str = "steps_by_runbook";
 
-/// The place of a node in one of its flows.
+/// The step list of one flow of a node, and the current position in it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Progress {
     flow: Flow,
@@ -21,7 +22,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// As the record has it.
+    /// Reads the progress from the record.
     #[must_use]
     pub fn of(node: &NodeRecord, flow: Flow) -> Self {
         Self {
@@ -41,7 +42,7 @@ impl Progress {
             .map_or(&[], Vec::as_slice)
     }
 
-    /// The index of the step that was begun last.
+    /// Returns the index of the step that was begun last.
     pub(crate) fn index(&self) -> Option<usize> {
         let index = self.info.get(&self.key("step_index"))?.as_u64()?;
         usize::try_from(index).ok()
@@ -57,27 +58,28 @@ impl Progress {
         self.info.contains_key(&self.key("steps"))
     }
 
-    /// The step that was begun and of which no end is known.
+    /// Returns the step that has begun and is not marked as done.
     #[must_use]
     pub fn running(&self) -> Option<&Value> {
         let index = self.index().filter(|_| !self.is_done())?;
         self.steps().get(index)
     }
 
-    /// The step that comes next, with its index.
+    /// Returns the next step and its index.
     #[must_use]
     pub fn next(&self) -> Option<(usize, &Value)> {
         let index = self.index().map_or(0, |index| index + 1);
         Some((index, self.steps().get(index)?))
     }
 
-    /// What begins a flow: the list is written down, nothing of it has run.
+    /// Returns the changes that begin a flow: they store the list, with no step started.
     #[must_use]
     pub fn begin(self, steps: Vec<Value>) -> Vec<NodeChange> {
         self.begin_without(steps, Vec::new())
     }
 
-    /// The same, where the steps of these names are not wanted, whoever offers them.
+    /// Like `begin`, and also stores the names of the steps to skip even if the deploy agent offers
+    /// them.
     pub(super) fn begin_without(
         mut self,
         steps: Vec<Value>,
@@ -91,7 +93,7 @@ impl Progress {
         self.write(Json::EMPTY)
     }
 
-    /// The same for automated cleaning by a runbook.
+    /// Like `begin`, for automated cleaning by a runbook.
     pub(crate) fn begin_by_runbook(mut self, steps: Vec<Value>) -> Vec<NodeChange> {
         self.clear();
         self.info.insert(self.key("steps"), Value::Array(steps));
@@ -99,37 +101,39 @@ impl Progress {
         self.write(Json::EMPTY)
     }
 
-    /// Whether somebody wrote the list of this cleaning, and did not leave it to the drivers.
+    /// Whether the steps of this cleaning come from a user or a runbook, rather than from the
+    /// drivers.
     pub(super) fn is_written(&self, node: &NodeRecord) -> bool {
         is_manual(node) || self.info.contains_key(&self.key(BY_RUNBOOK))
     }
 
-    /// Whether a user does not want the step of this name.
+    /// Whether a user has disabled the step with this name.
     pub(super) fn leaves_out(&self, name: &str) -> bool {
         let names = self.info.get(&self.key(LEFT_OUT)).and_then(Value::as_array);
         names.into_iter().flatten().any(|one| one == name)
     }
 
-    /// The steps that have begun, and those that have not.
+    /// Splits the list into the steps that have begun and the remaining ones.
     pub(crate) fn split(&self) -> (&[Value], &[Value]) {
         let steps = self.steps();
         let begun = self.index().map_or(0, |index| index + 1);
         steps.split_at(begun.min(steps.len()))
     }
 
-    /// `driver_internal_info`, for what goes into the log together with the next move.
+    /// Gives access to the copy of `driver_internal_info`, for edits that are stored together with
+    /// the next change of the progress.
     pub(crate) const fn info(&mut self) -> &mut Map<String, Value> {
         &mut self.info
     }
 
-    /// What writes down a list that was made while the flow was under way already.
+    /// Returns the change that replaces the step list of a running flow.
     #[must_use]
     pub(crate) fn list(mut self, steps: Vec<Value>) -> Vec<NodeChange> {
         self.info.insert(self.key("steps"), Value::Array(steps));
         vec![NodeChange::InternalInfo(Json::from_map(&self.info))]
     }
 
-    /// What writes down news in the running step.
+    /// Returns the change that replaces the running step with an updated copy.
     pub(crate) fn replace_running(self, step: Value) -> Vec<NodeChange> {
         let mut steps = self.steps().to_vec();
         if let Some(running) = self.index().and_then(|index| steps.get_mut(index)) {
@@ -138,7 +142,7 @@ impl Progress {
         self.list(steps)
     }
 
-    /// What is written before the step at `index` begins.
+    /// Returns the changes to store before the step at `index` begins.
     #[must_use]
     pub fn enter(mut self, index: usize) -> Vec<NodeChange> {
         let step = match self.steps().get(index) {
@@ -151,14 +155,15 @@ impl Progress {
         self.write(step)
     }
 
-    /// What is written when the running step is over although the flow pauses: a hold is reached, or its end was reported.
+    /// Returns the change that marks the running step as done without starting the next one, for
+    /// example at a hold.
     #[must_use]
     pub fn pause(mut self) -> Vec<NodeChange> {
         self.info.insert(self.key("step_done"), Value::Bool(true));
         vec![NodeChange::InternalInfo(Json::from_map(&self.info))]
     }
 
-    /// Takes the flow out of the record.
+    /// Removes the flow's steps and progress from the record.
     pub(super) fn leave(mut self, node: &mut NodeRecord) {
         if self.is_known() {
             self.clear();
@@ -185,7 +190,7 @@ impl Progress {
     }
 }
 
-/// The step that a flow runs, as the API shows it.
+/// Returns the field in which the API shows the running step of a flow.
 pub(crate) const fn step_of(node: &mut NodeRecord, flow: Flow) -> &mut Json {
     match flow {
         Flow::Clean => &mut node.clean_step,
@@ -194,22 +199,24 @@ pub(crate) const fn step_of(node: &mut NodeRecord, flow: Flow) -> &mut Json {
     }
 }
 
-/// What a new owner does with a flow that it finds running.
+/// The decision of a new owner about a running flow.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Resume {
-    /// Go on: with the step that was running, which may be repeated, or with the first.
+    /// Continue by repeating the step that was running, or else with the next step.
     GoOn,
-    /// Nobody knows what the running step has done. The text says so.
+    /// Fail with this reason, because the effect of the running step or the list of steps is
+    /// unknown.
     Fail(String),
 }
 
-/// The table of takeover for steps: what may be repeated is, what may not fails with its reason.
+/// Decides about a flow after a takeover: a repeatable step is run again, and any other step fails
+/// the flow.
 #[must_use]
 pub fn after_takeover(node: &NodeRecord, flow: Flow) -> Resume {
     let progress = Progress::of(node, flow);
     let Some(step) = progress.running() else {
         let known = progress.is_known();
-        // Automated cleaning makes its list itself.
+        // Automated cleaning builds its own list.
         return if known || (flow == Flow::Clean && !is_manual(node)) {
             Resume::GoOn
         } else {
@@ -242,7 +249,7 @@ pub fn after_takeover(node: &NodeRecord, flow: Flow) -> Resume {
     }
 }
 
-/// Whether manual cleaning is under way: it ends in `manageable`.
+/// Whether the cleaning is a manual one, which is recognizable by its target state `manageable`.
 pub(crate) fn is_manual(node: &NodeRecord) -> bool {
     node.target_provision_state == Some(ProvisionState::Manageable)
 }

@@ -1,4 +1,4 @@
-//! What users ask of steps: are they allowed, and what do they change.
+//! Validates the steps of a provision request, and builds the changes that store them.
 
 use super::catalog::{is_for_children, kind, name, wrong_arguments};
 use super::progress::Progress;
@@ -12,13 +12,15 @@ use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value};
 
-/// The argument of a deployment with the project that the node is leased to (`automatic_lessee_source`).
+/// The argument of a deployment with the project that the node is leased to
+/// (`automatic_lessee_source`).
 pub const LESSEE: &str = "lessee";
 
-/// Ironic's key in `driver_internal_info` for a node whose lease ends with its instance.
+/// Ironic's key in `driver_internal_info` for a node whose lessee is removed together with its
+/// instance.
 const LESSEE_IS_AUTOMATIC: &str = "automatic_lessee";
 
-/// The flow that a verb starts.
+/// Returns the flow that a verb starts.
 const fn flow_of(verb: Verb) -> Option<Flow> {
     match verb {
         Verb::Clean => Some(Flow::Clean),
@@ -47,7 +49,8 @@ fn given(flow: Flow, arguments: &Map<String, Value>) -> Vec<Value> {
     steps.cloned().unwrap_or_default()
 }
 
-/// Whether the node can carry out the steps that come with a verb. `wait_max` bounds each `wait`, in seconds.
+/// Whether the node can carry out the steps that come with a verb. `wait_max` bounds each `wait`,
+/// in seconds.
 ///
 /// # Errors
 /// 400, naming the step.
@@ -133,7 +136,7 @@ fn can_switch(node: &NodeRecord) -> bool {
     PowerDriver::of(node) != PowerDriver::None
 }
 
-/// What a verb that starts steps writes down besides its move.
+/// Returns the changes that a verb which starts a flow stores besides its state transition.
 #[must_use]
 pub fn wanted(node: &NodeRecord, verb: Verb, arguments: &Map<String, Value>) -> Vec<NodeChange> {
     let Some(flow) = flow_of(verb) else {
@@ -168,8 +171,8 @@ pub fn wanted(node: &NodeRecord, verb: Verb, arguments: &Map<String, Value>) -> 
     changes
 }
 
-/// What takes the project from a node to which a deployment has leased it. `info` is its
-/// `driver_internal_info`, which the caller has to store.
+/// Returns the change that removes the lessee, if a deployment has set it automatically. `info` is
+/// the node's `driver_internal_info`, which the caller has to store.
 pub(crate) fn end_lease(info: &mut Map<String, Value>) -> Option<NodeChange> {
     let is_automatic = info.remove(LESSEE_IS_AUTOMATIC) == Some(Value::Bool(true));
     is_automatic.then_some(NodeChange::Edit(NodeEdit::Lessee(None)))

@@ -1,4 +1,4 @@
-//! Automated cleaning by a runbook: which one a node has, and whether it may have it. Source: Ironic
+//! Selects and validates the runbook for the automated cleaning of a node. Source: Ironic
 //! `conductor/manager.py:_get_steps_for_automated_cleaning`.
 
 use super::request;
@@ -14,15 +14,16 @@ use uuid::Uuid;
 /// The options `automated_cleaning_runbook…`. Each runbook is a name or a UUID.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct CleaningRunbooks {
-    /// A node without a runbook is not cleaned by the steps of its drivers instead.
+    /// Whether cleaning fails for a node without a runbook, instead of using the steps of its
+    /// drivers.
     pub required: bool,
-    /// That of nodes for which no other one is named.
+    /// The default runbook, for nodes without a more specific one.
     pub usual: Option<Box<str>>,
-    /// Those of resource classes.
+    /// The runbooks by resource class.
     pub by_class: BTreeMap<Box<str>, Box<str>>,
-    /// Whether `driver_info.cleaning_runbook` of the node comes first.
+    /// Whether the node's `driver_info.cleaning_runbook` takes precedence.
     pub from_node: bool,
-    /// Whether the node's traits must allow it.
+    /// Whether the runbook must match one of the node's traits.
     pub checks_traits: bool,
 }
 
@@ -37,7 +38,7 @@ impl CleaningRunbooks {
         own.or_else(of_class).or_else(|| self.usual.clone())
     }
 
-    /// The runbook for this node, if there is one.
+    /// Returns the runbook for this node, if it exists and the node may use it.
     #[must_use]
     pub fn find(&self, objects: &Objects, node: &NodeRecord) -> Option<Arc<Object>> {
         let wanted = self.wanted(node)?;
@@ -52,7 +53,8 @@ impl CleaningRunbooks {
         is_usable.then(|| Arc::clone(found))
     }
 
-    /// The steps of `found`, the node's runbook; `None` if the drivers' steps are to clean it.
+    /// Returns the validated steps of `found`, the node's runbook; `None` if the steps of the
+    /// drivers are to be used.
     pub(crate) fn steps(
         &self,
         node: &NodeRecord,

@@ -1,4 +1,5 @@
-//! The step that chooses a performance profile of Intel Speed Select. Source of the bytes: Ironic `intel_ipmi/management.py`.
+//! The step that chooses a performance profile of Intel Speed Select. Source of the bytes: Ironic
+//! `intel_ipmi/management.py`.
 
 use crate::machine::BmcCommand;
 use serde_json::Value;
@@ -6,7 +7,7 @@ use serde_json::Value;
 /// The name of the step.
 pub(super) const STEP: &str = "configure_intel_speedselect";
 
-/// One command for each socket; an error tells what is wrong with the arguments.
+/// Returns one command for each socket, or a message that describes the invalid argument.
 pub(crate) fn commands(step: &Value) -> Result<Vec<BmcCommand>, &'static str> {
     let Some(profile @ ("0x00" | "0x01" | "0x02")) =
         step["args"]["intel_speedselect_config"].as_str()

@@ -1,4 +1,4 @@
-//! Lists, progress and the table of takeover.
+//! Tests of step lists, progress, and the decision after a takeover.
 
 use super::*;
 use crate::command::NodeChange;

@@ -26,7 +26,8 @@ impl WorkKind for Adopt {
         if let Some(error) = fake::failure(node, &node.interfaces.deploy, "adopt") {
             return Next::Fail(error);
         }
-        // A live instance boots from its medium each time. Others need no ramdisk until they are rebuilt or cleaned.
+        // A live instance boots from its medium each time, so the medium must be valid. Other
+        // instances need no ramdisk until they are rebuilt or cleaned.
         if &*node.interfaces.deploy == "ramdisk"
             && let Validation::Bad(reason) =
                 validate(node, Slot::Deploy, view.context.knobs.provided)
@@ -34,7 +35,7 @@ impl WorkKind for Adopt {
             return Next::Fail(reason.trim_end_matches('.').to_owned());
         }
         if ramdisk::is_left(node) {
-            // Fast track has left it with the medium and the network of the ramdisk.
+            // Fast track has left the machine with the medium and the network of the ramdisk.
             let network = agent::connect(view, Network::Instance);
             return Next::Do(agent::eject(node).into_iter().chain(network).collect());
         }

@@ -1,5 +1,6 @@
-//! Work that needs the deploy agent in the machine: its ramdisk is booted, and the work waits until the agent calls. Steps,
-//! inspection and rescue have this in common. The record tells how far a boot is, so a new owner goes on from there.
+//! Shared parts of work that needs the deploy agent (steps, inspection and rescue): boots the
+//! ramdisk and waits for the first heartbeat. The progress of a boot is in the record, so a new
+//! owner can continue it.
 
 use super::{LockEntry, Next, NodeView, Rules, Step, by};
 use crate::command::NodeChange;
@@ -19,17 +20,18 @@ use crate::object::Kind;
 use serde_json::Value;
 use std::time::Duration;
 
-/// How long all of the work may take: to overwrite a disk of 20 TB takes two days.
+/// The time limit of the whole work. Overwriting a disk of 20 TB takes two days.
 pub(in crate::node) const WORK_LIMIT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// How much longer than usual a boot may take.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long a BMC may take to carry out a reset that it has accepted. The machine reads as on all along,
-/// so until then a heartbeat or a boot device could belong to the start before.
+/// How long a BMC may take to execute a reset that it has accepted. The machine reads as on
+/// throughout, so until then a heartbeat or a boot device could belong to the previous boot.
 const RESET_DELAY: Duration = Duration::from_secs(3);
 
-/// What enters the log together with the lock. Each wait of the work has a limit of its own.
+/// Returns the lock entry for work with the agent. Its limit is long because each wait has a limit
+/// of its own.
 pub(super) fn opening(changes: Vec<NodeChange>) -> LockEntry {
     LockEntry {
         limit: WORK_LIMIT,
@@ -37,15 +39,16 @@ pub(super) fn opening(changes: Vec<NodeChange>) -> LockEntry {
     }
 }
 
-/// Whether the machine goes on running the agent when its work is done, so that further work need not boot it (`fast_track`).
+/// Whether the agent keeps running after the work, so that further work need not boot it again
+/// (`fast_track`).
 pub(super) fn stays(view: NodeView<'_>) -> bool {
-    // Any other command since its boot may have been part of ending it.
+    // If the last command was anything but a start, it may have been part of stopping the agent.
     let runs = view.announced().is_none() || view.has_started_machine();
     view.context.knobs.fast_track.is_some() && Ramdisk::of(view.node).is_some() && runs
 }
 
-/// The changes that revoke the token of the ramdisk, if there is one. The next step that needs the
-/// agent boots it again, and the flow still ends it.
+/// Returns the changes that revoke the token of the ramdisk, if there is one. The next step that
+/// needs the agent boots it again, and the flow still shuts the ramdisk down at its end.
 pub(super) fn revoke(view: NodeView<'_>) -> Vec<NodeChange> {
     let Some(forget) = forget_ramdisk(view.node) else {
         return Vec::new();
@@ -54,7 +57,7 @@ pub(super) fn revoke(view: NodeView<'_>) -> Vec<NodeChange> {
     [forget].into_iter().chain(left).collect()
 }
 
-/// The change that says whether a ramdisk without a token is left to end.
+/// Returns the change that records whether a ramdisk without a token still has to be shut down.
 pub(super) fn set_left(view: NodeView<'_>, ramdisk: bool) -> Option<NodeChange> {
     let left = Unfinished {
         ramdisk,
@@ -63,7 +66,8 @@ pub(super) fn set_left(view: NodeView<'_>, ramdisk: bool) -> Option<NodeChange> 
     left.change(view.node, view.context.level)
 }
 
-/// What revokes a ramdisk that earlier work has left behind, unless its agent is still there.
+/// Returns the changes that revoke a ramdisk from earlier work, unless its agent is still alive and
+/// fast track can reuse it.
 pub(super) fn left_over(view: NodeView<'_>) -> Vec<NodeChange> {
     let is_there = view.node.power_state == Some(PowerState::On)
         && view
@@ -75,7 +79,7 @@ pub(super) fn left_over(view: NodeView<'_>) -> Vec<NodeChange> {
     if is_there { Vec::new() } else { revoke(view) }
 }
 
-/// Whether these interfaces have all that they need. Nobody is asked for anything.
+/// Validates the given interfaces from the record alone, without any call.
 pub(super) fn check(
     node: &NodeRecord,
     rules: Rules,
@@ -102,8 +106,9 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Whether the machine is inspected with a ramdisk from the site's own PXE servers, because baton cannot give it one. The agent must
-/// look its token up then, which that of a node with virtual media may not.
+/// Whether the machine is inspected with a ramdisk from the site's own PXE servers, because baton
+/// cannot provide one. The agent then has to get its token by a lookup, which is not allowed for a
+/// node with virtual media.
 fn is_unmanaged(view: NodeView<'_>) -> bool {
     let (node, knobs) = (view.node, view.context.knobs);
     if !knobs.inspection.allows_unmanaged || !is_inspected(node) || knobs.files_url.is_none() {
@@ -121,11 +126,12 @@ fn is_unmanaged(view: NodeView<'_>) -> bool {
     BootWay::of(node).is_none_or(|way| way == BootWay::Network && (is_bad || !has_port))
 }
 
-/// What has to be done until the agent is there; `None` once it has called.
+/// Returns what has to be done next to get a running agent; `None` once the agent has sent a
+/// heartbeat.
 pub(super) fn bring(view: NodeView<'_>) -> Option<Next> {
     let node = view.node;
     let Some(ramdisk) = Ramdisk::of(node) else {
-        // What is missing is told before the machine is switched off.
+        // Report missing settings before the machine is switched off.
         let knobs = view.context.knobs;
         if let Validation::Bad(reason) = validate(node, Slot::Boot, knobs.provided)
             && !is_unmanaged(view)
@@ -137,19 +143,21 @@ pub(super) fn bring(view: NodeView<'_>) -> Option<Next> {
     if ramdisk.url.is_some() {
         None
     } else if node.provision_state.is_waiting() && view.taken_over {
-        // The machine was loading its files from the former owner, and its agent would look for that one.
+        // The machine was loading its files from the previous owner, and its agent would try to
+        // contact that conductor.
         Some(boot_again(view, 0))
     } else if node.provision_state.is_waiting() {
         Some(Next::Do(vec![Step::Expect(boot_max(view, &ramdisk))]))
     } else if view.taken_over {
-        // The machine may have started, and its agent have used the token up.
+        // The machine may have started already, and its agent may have used up the token.
         Some(begin_boot(view, ramdisk.boots().saturating_sub(1)))
     } else {
         Some(boot_steps(view, &ramdisk).map_or_else(Next::Fail, Next::Do))
     }
 }
 
-/// What follows the steps of [`bring`]; `None` if others have ended.
+/// Moves the node into its waiting state after the actions of [`bring`]. Returns `None` if no boot
+/// is in progress, so that the finished actions were other ones.
 pub(super) fn brought(view: NodeView<'_>) -> Option<Next> {
     let boots = Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_none());
     boots.then(|| {
@@ -158,7 +166,8 @@ pub(super) fn brought(view: NodeView<'_>) -> Option<Next> {
     })
 }
 
-/// Writes down a new boot, so that any conductor can serve its files. `boots` have brought no agent.
+/// Saves a new boot in the record, so that any conductor can serve its files. `boots` is the number
+/// of failed boots so far.
 pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
     let node = view.node;
     let mut info = node.driver_internal_info.to_map();
@@ -168,7 +177,8 @@ pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
     Next::Note(resume.into_iter().chain([boot]).collect())
 }
 
-/// Boots a waiting machine again, unless somebody has switched it off: then it stays off.
+/// Boots a waiting machine again. If it has been switched off meanwhile, it stays off and the work
+/// fails.
 fn boot_again(view: NodeView<'_>, boots: u32) -> Next {
     let error = "the machine was switched off while it booted the ramdisk, and stays off";
     Next::Do(vec![Step::IfPower {
@@ -177,26 +187,27 @@ fn boot_again(view: NodeView<'_>, boots: u32) -> Next {
     }])
 }
 
-/// Whether a former holder of the lock may have ended the agent that the record names.
+/// Whether a previous holder of the lock may have stopped the agent that the record names.
 pub(super) fn may_be_gone(view: NodeView<'_>) -> bool {
     let has_called = Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_some());
     view.taken_over && has_called
 }
 
-/// Connects the machine to other networks and volumes; `None` where nobody changes them.
+/// Returns the action that connects the machine to other networks and volumes; `None` if baton does
+/// not manage them for this node.
 pub(super) fn connect(view: NodeView<'_>, network: Network) -> Option<Step> {
     let connects = view.context.knobs.provided.connects(view.node);
     connects.then(|| ask(view, AgentCall::Connect(network)))
 }
 
-/// Connects the machine to where its record says that it is. One attempt: the lock is not held while
-/// a service is away.
+/// Returns the action that connects the machine to the networks and volumes that its provision
+/// state requires. It makes one attempt only, so that the lock is not held while a service is down.
 pub(super) fn reconnect(view: NodeView<'_>) -> Option<Step> {
     let (node, state) = (view.node, view.node.provision_state);
     let network = match Flow::of(state) {
         _ if state.is_deployed() => Network::Instance,
         _ if ramdisk::is_left(node) && !state.is_failed() => Network::Ramdisk,
-        // It is held before its ramdisk is booted, or after that has ended.
+        // The flow is on hold before the ramdisk is booted, or after it was shut down.
         Some(Flow::Deploy | Flow::Service) => Network::Instance,
         Some(Flow::Clean) | None => Network::Nothing,
     };
@@ -204,7 +215,7 @@ pub(super) fn reconnect(view: NodeView<'_>) -> Option<Step> {
     connects.then(|| Step::ask(Call::Agent(AgentCall::Connect(network))))
 }
 
-/// Has the machine boot the ramdisk.
+/// Returns the actions that boot the ramdisk.
 fn boot_steps(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Step>, String> {
     let node = view.node;
     if is_unmanaged(view) {
@@ -239,7 +250,7 @@ fn boot_steps(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Step>, String
     Ok(restart(view, settings, medium, way.device(), false))
 }
 
-/// The command for HTTP boot cannot be recorded while a conductor does not know it.
+/// Refuses HTTP boot until all conductors can decode its command in the Raft log.
 pub(super) fn check_level(view: NodeView<'_>) -> Result<(), String> {
     if BootWay::of(view.node) == Some(BootWay::Http) && view.context.level < 2 {
         return Err(
@@ -250,8 +261,9 @@ pub(super) fn check_level(view: NodeView<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Brings the firmware into the boot mode that somebody has asked for, and switches secure boot if the instance wants it: on for the
-/// instance, off for the ramdisk, which nobody has signed (Ironic `boot_mode_utils.py`).
+/// Returns the actions that set the requested boot mode. If the instance wants secure boot, they
+/// also enable it for the instance, or disable it for the ramdisk, which is unsigned (Ironic
+/// `boot_mode_utils.py`).
 pub(super) fn firmware(node: &NodeRecord, is_instance: bool) -> Vec<Step> {
     if !matches!(boot::manager(node, ""), Ok(PowerDriver::Redfish)) {
         return Vec::new();
@@ -261,7 +273,8 @@ pub(super) fn firmware(node: &NodeRecord, is_instance: bool) -> Vec<Step> {
     mode.into_iter().chain(secure).map(Step::Send).collect()
 }
 
-/// Restarts the machine, with other settings, another medium and another boot device.
+/// Returns the actions that stop the machine, run `settings`, set the medium and the boot device,
+/// and start the machine.
 fn restart(
     view: NodeView<'_>,
     settings: Vec<Step>,
@@ -286,8 +299,9 @@ fn restart(
     all
 }
 
-/// Replaces PXE where Neutron's DHCP offers iPXE over HTTP. A BMC that cannot select HTTP boot keeps
-/// PXE, and the boot order of the firmware decides (Ironic `pxe_base.py`).
+/// Returns the action that selects HTTP boot instead of PXE if Neutron's DHCP offers iPXE over
+/// HTTP. A BMC that cannot select HTTP boot keeps PXE, and the boot order of the firmware decides
+/// (Ironic `pxe_base.py`).
 fn prefer_http_boot(view: NodeView<'_>, device: BootDevice, persistent: bool) -> Option<Step> {
     let node = view.node;
     let is_wanted = device == BootDevice::Pxe
@@ -298,7 +312,8 @@ fn prefer_http_boot(view: NodeView<'_>, device: BootDevice, persistent: bool) ->
     is_wanted.then_some(Step::Try(BmcCommand::SetBootDevice(order)))
 }
 
-/// Has the machine boot the medium or the volume that its instance consists of, now and from now on; `None` if it is on a local disk.
+/// Returns the actions that boot the instance from its live medium or its volume, persistently;
+/// `None` if the instance is on a local disk.
 pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Step>> {
     let node = view.node;
     let (device, medium) = if boots_from_volume(node) {
@@ -315,13 +330,14 @@ pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Step>> {
     Some(restart(view, settings, medium, device, true))
 }
 
-/// Switches the machine, and waits until it has done so.
+/// Returns the actions that send a power command and wait for `state`.
 fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState) -> Vec<Step> {
     let limit = view.context.knobs.change_timeout;
     vec![Step::power(action), Step::Await { state, limit }]
 }
 
-/// Tells the BMC what to boot from; `None` where the operator has set the boot order, first the network and then the disk (Ironic
+/// Returns the command that sets the boot device; `None` with the management interface `noop`,
+/// where the operator has fixed the boot order: first the network, then the disk (Ironic
 /// `noop_mgmt.py`).
 fn boot_from(node: &NodeRecord, device: BootDevice, persistent: bool) -> Option<BmcCommand> {
     let is_set = &*node.interfaces.management == "noop" && device != BootDevice::Cdrom;
@@ -336,7 +352,8 @@ fn order(node: &NodeRecord, device: BootDevice, persistent: bool) -> BootOrder {
     }
 }
 
-/// Switches the machine off. One with `disable_power_off` runs on until it is restarted.
+/// Returns the actions that switch the machine off. There are none with `disable_power_off`: such a
+/// machine runs until it is restarted.
 pub(super) fn stop(view: NodeView<'_>) -> Vec<Step> {
     if view.node.disable_power_off {
         return Vec::new();
@@ -344,7 +361,7 @@ pub(super) fn stop(view: NodeView<'_>) -> Vec<Step> {
     switch(view, PowerAction::Off, PowerState::Off)
 }
 
-/// The power state after [`stop`].
+/// Returns the power state after [`stop`].
 pub(super) const fn stopped(node: &NodeRecord) -> PowerState {
     if node.disable_power_off {
         PowerState::On
@@ -353,7 +370,7 @@ pub(super) const fn stopped(node: &NodeRecord) -> PowerState {
     }
 }
 
-/// Starts the machine after [`stop`].
+/// Returns the actions that start the machine after [`stop`].
 pub(super) fn start(view: NodeView<'_>) -> Vec<Step> {
     let off = switch(view, PowerAction::On, PowerState::On);
     if !view.node.disable_power_off {
@@ -369,7 +386,8 @@ fn reset(view: NodeView<'_>) -> Vec<Step> {
     all
 }
 
-/// Ends what still runs after [`stop`], by a reboot, as Ironic does.
+/// Returns the action that reboots a machine with `disable_power_off`, as Ironic does, to end the
+/// system that still runs after [`stop`].
 pub(super) fn reboot_if_running(view: NodeView<'_>) -> Option<Step> {
     view.node.disable_power_off.then(|| Step::IfPower {
         on: reset(view),
@@ -377,7 +395,8 @@ pub(super) fn reboot_if_running(view: NodeView<'_>) -> Option<Step> {
     })
 }
 
-/// Stops the machine, takes the ramdisk away, and connects the machine for what comes next.
+/// Returns the actions that stop the machine, eject the ramdisk's medium, and connect the machine
+/// to `network`.
 pub(super) fn end(view: NodeView<'_>, network: Option<Network>) -> Vec<Step> {
     let node = view.node;
     let mut all = stop(view);
@@ -390,27 +409,29 @@ pub(super) fn end(view: NodeView<'_>, network: Option<Network>) -> Vec<Step> {
     all
 }
 
-/// [`end`], where no instance is started afterwards.
+/// Like [`end`], for the case that no instance is started afterwards.
 pub(super) fn shut_down(view: NodeView<'_>, network: Option<Network>) -> Vec<Step> {
     let mut all = end(view, network);
     all.extend(reboot_if_running(view));
     all
 }
 
-/// Takes the medium out of the drive, if the machine has booted from one.
+/// Returns the action that ejects the virtual medium, if the node boots from one.
 pub(super) fn eject(node: &NodeRecord) -> Option<Step> {
     let is_medium = BootWay::of(node) == Some(BootWay::Media);
-    // A medium that stays in its drive is not booted from, once the disk is the boot device.
+    // The command is optional: a medium that stays inserted is not booted once the disk is the boot
+    // device.
     is_medium.then(|| Step::Try(BmcCommand::EjectMedia(Some("cd".into()))))
 }
 
-/// Starts the instance, from its disk or from the medium that it consists of.
+/// Returns the actions that start the instance from its disk, live medium or volume.
 pub(super) fn start_instance(view: NodeView<'_>) -> Vec<Step> {
     let from_disk = || boot_disk(view.node).into_iter().chain(start(view));
     boot_live(view).unwrap_or_else(|| from_disk().collect())
 }
 
-/// Has the machine boot the instance on its disk from now on. Most do so by themselves when no other device is set.
+/// Returns the actions that make the disk the persistent boot device. Most machines boot from it
+/// anyway if no other device is set, so a failure is usually tolerated.
 pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Step> {
     let mut all = firmware(node, true);
     let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
@@ -419,7 +440,7 @@ pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Step> {
     all
 }
 
-/// How long an agent may be silent.
+/// Returns how long the agent may be unresponsive in the node's current state.
 fn silence_max(view: NodeView<'_>) -> Duration {
     use ProvisionState::{
         CleanWait, Cleaning, InspectWait, Inspecting, RescueWait, Rescuing, ServiceWait, Servicing,
@@ -435,8 +456,9 @@ fn silence_max(view: NodeView<'_>) -> Duration {
     max.unwrap_or(WORK_LIMIT)
 }
 
-/// How long this boot may take. The first one is given up a minute after it usually ends, unless the configuration sets no limit.
-/// The second one has half of what is configured.
+/// Returns the timeout of this boot. The first boot times out a minute after the usual boot time,
+/// unless no limit is configured. The second one gets half of the configured limit, which is also
+/// the maximum for the first.
 fn boot_max(view: NodeView<'_>, ramdisk: &Ramdisk) -> Duration {
     let half = silence_max(view) / BOOTS_MAX;
     let usual = view.context.usual_boot;
@@ -445,7 +467,7 @@ fn boot_max(view: NodeView<'_>, ramdisk: &Ramdisk) -> Duration {
         .map_or(half, |usual| half.min(usual + PATIENCE))
 }
 
-/// Asks the agent until it has done what it is asked for.
+/// Returns the action that repeats an agent call until the operation has finished.
 pub(super) fn ask(view: NodeView<'_>, call: AgentCall) -> Step {
     Step::Ask {
         call: Call::Agent(call),
@@ -454,7 +476,8 @@ pub(super) fn ask(view: NodeView<'_>, call: AgentCall) -> Step {
     }
 }
 
-/// The agent has not called in time. `seen` is the last sign of its machine.
+/// Handles a boot without a heartbeat: boots again, or fails after `BOOTS_MAX` boots.
+/// `last_activity` describes the last observation of the machine.
 pub(super) fn silent(view: NodeView<'_>, seen: &str) -> Next {
     let boots = Ramdisk::of(view.node).map_or(BOOTS_MAX, |ramdisk| ramdisk.boots());
     if boots < BOOTS_MAX {

@@ -1,8 +1,8 @@
 //! The clean-up after work that has ended early: first the machine, then its networks and volumes.
 //!
-//! `node::early_end` decides what has to be done. The commands to the BMC get one attempt: a BMC that
-//! does not respond is a common cause of the failure, and its operator needs the lock for the repair.
-//! Networks and volumes are retried until they succeed.
+//! `node::early_end` decides what has to be done. The commands to the BMC get one attempt: a BMC
+//! that does not respond is a common cause of the failure, and its operator needs the lock for the
+//! repair. Networks and volumes are retried until they succeed.
 
 use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent, by};
 use crate::command::NodeChange;
@@ -16,20 +16,21 @@ use crate::node::record::NodeRecord;
 use crate::node::unfinished::{PowerCleanup, Unfinished};
 use std::time::Duration;
 
-/// What is added to `last_error` while the clean-up of networks and volumes fails.
+/// The text that is appended to `last_error` while the clean-up of networks and volumes fails.
 const NOT_CLEANED_UP: &str =
     "The machine may still have its former networks and volumes; baton keeps trying: ";
 
 /// How long one clean-up may take: two power changes, a medium, and a network service that is slow.
 const LIMIT: Duration = Duration::from_secs(600);
 
-/// How long a busy or silent BMC is retried. Less than a request waits for the lock.
+/// How long a busy or unresponsive BMC is retried. It is shorter than the time that a request waits
+/// for the lock.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(in crate::node) struct CleanUp;
 
-/// `last_error` as the failed work has left it.
+/// Returns `last_error` as the failed work has left it, without the suffix of the clean-up.
 fn first_error(node: &NodeRecord) -> &str {
     let error = node.last_error.as_deref().unwrap_or_default();
     error
@@ -123,7 +124,7 @@ impl WorkKind for CleanUp {
         }
     }
 
-    /// After a power change has failed, the medium still gets its own attempt.
+    /// If the power change has failed, ejecting the medium still gets an attempt of its own.
     fn failed(&self, node: &NodeRecord) -> Vec<NodeChange> {
         let mut left = node.unfinished;
         if !left.needs_bmc() {

@@ -1,5 +1,5 @@
-//! A single command to the BMC that is no power change: how the machine boots, a diagnostic interrupt, and what vendor
-//! interfaces offer.
+//! Work that sends a single BMC command other than a power change: boot settings, a diagnostic
+//! interrupt, or a method of a vendor interface.
 
 use super::{LockEntry, Next, NodeView, NotTaken, Rules, Step, WorkKind};
 use crate::command::NodeChange;
@@ -16,7 +16,8 @@ pub(super) struct OneCommand(pub(super) BmcCommand);
 
 const NMI: BmcCommand = BmcCommand::Power(PowerAction::Nmi);
 
-/// Whether the interface that offers it is the node's, over the BMC that the power interface reaches.
+/// Checks that the node has an interface that offers the command, and that its power interface uses
+/// the matching protocol.
 fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
     let driver = PowerDriver::of(node);
     let vendor = &*node.interfaces.vendor;
@@ -53,7 +54,7 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
                 command.operation(),
             )
         }
-        // Power requests and steps send these, and nothing else does.
+        // Only power requests and steps send these commands.
         BmcCommand::Power(_)
         | BmcCommand::SetHttpBoot(_)
         | BmcCommand::ApplyBios(_)
@@ -68,7 +69,8 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
     }
 }
 
-/// Only Redfish can change how a machine boots, and not while something else is being done to it.
+/// Checks that the boot mode or secure boot can be changed: only with Redfish, and not in a working
+/// or waiting state.
 fn check_boots(node: &NodeRecord, what: &str) -> Result<(), Refused> {
     if boot::manager(node, what)? != PowerDriver::Redfish {
         return Err(boot::unsupported(node, what));
@@ -93,7 +95,7 @@ impl WorkKind for OneCommand {
     fn opening(&self, view: NodeView<'_>) -> LockEntry {
         let tells_later = !self.is_awaited() && self.0 != NMI;
         LockEntry {
-            // The last try may take all its time.
+            // The last attempt may use the full time limit of the command.
             limit: view.context.knobs.change_timeout + self.0.limit(),
             changes: tells_later
                 .then_some(NodeChange::LastError(None))
@@ -125,7 +127,8 @@ impl WorkKind for OneCommand {
         let change = match &self.0 {
             BmcCommand::SetBootDevice(wish) => {
                 let told = view.announced().map(|write| &write.command);
-                // A lasting device that was told for one boot only is told again before each.
+                // If a persistent device could be set for one boot only, baton sets it again before
+                // each boot.
                 let by_us = wish.persistent && told != Some(&self.0);
                 boot::after_setting(view.node, *wish, by_us).map(NodeChange::InternalInfo)
             }
@@ -177,7 +180,8 @@ impl WorkKind for OneCommand {
 
     fn status(&self, error: &ReadError) -> u16 {
         match (&self.0, error) {
-            // The caller chose what the command carries, and the BMC understood it.
+            // Except for a boot device, a declined command means that the caller's arguments are
+            // wrong.
             (BmcCommand::SetBootDevice(_), _) => error.status(),
             (_, ReadError::Bmc(BmcError::Declined { .. })) => 400,
             _ => error.status(),

@@ -7,7 +7,7 @@ use crate::node::record::NodeRecord;
 
 #[derive(Debug)]
 pub(super) struct Connect {
-    /// The VIF to detach; `None` to attach those of the record.
+    /// The VIF to detach; `None` to attach the VIFs in the record.
     pub(super) detach: Option<Box<str>>,
 }
 

@@ -1,4 +1,5 @@
-//! What this owner knows of the way to its machine: the last reading, the session it left open, and whose session was ended.
+//! The owner's in-memory state of its contact with the machine: the last power reading, the open
+//! BMC session, and the fencing state.
 
 use crate::command::NodeChange;
 use crate::env::Mono;
@@ -11,42 +12,45 @@ use crate::node::record::NodeRecord;
 use crate::pool::Priority;
 use std::time::Duration;
 
-/// How long after a read its session is taken to be open still. BMCs end idle sessions after a minute at the earliest.
+/// How long after a read its BMC session is assumed to be open. BMCs end idle sessions after a
+/// minute at the earliest.
 const SESSION_FRESH: Duration = Duration::from_secs(10);
 
-/// How long after a read its answer may stand for the read that work begins with.
+/// How long a reading can replace the read that work begins with.
 const READING_FRESH: Duration = Duration::from_secs(1);
 
-/// What the last answered read told.
+/// The result of the last successful power state read.
 #[derive(Clone, Debug)]
 struct Seen {
     at: Mono,
-    /// `None` once a command was sent since.
+    /// `None` if a command has been sent since the read.
     reading: Option<PowerReading>,
     session: Option<BmcSession>,
 }
 
-/// See the module.
+/// Issues the tickets of calls, and caches the results that later calls can reuse.
 #[derive(Clone, Debug, Default)]
 pub(in crate::node) struct Contact {
     last_ticket: Ticket,
     seen: Option<Seen>,
-    /// A read that is under way although nothing waits for it; whatever comes next may use its answer.
+    /// A power state read in flight that nothing waits for. The next work may use its response.
     under_way: Option<Ticket>,
-    /// The command of a former holder that can do nothing more: this owner has ended its session, or waited long enough.
+    /// The previous holder's command that can no longer take effect, because this owner has ended
+    /// its BMC session or waited for its time limit.
     fenced: Option<BmcWrite>,
-    /// When the deploy agent called last, if no command was sent since.
+    /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
     pub(in crate::node) called: Option<Mono>,
 }
 
 impl Contact {
-    /// A name for a question that no other has.
+    /// Returns a new ticket, unique within this core.
     pub(in crate::node) fn ticket(&mut self) -> Ticket {
         self.last_ticket = self.last_ticket.next();
         self.last_ticket
     }
 
-    /// Says something to the machine; the answer comes with this ticket.
+    /// Emits a call to the BMC or the deploy agent. Returns the ticket that its response will
+    /// carry.
     pub(in crate::node) fn call(
         &mut self,
         call: Call,
@@ -62,7 +66,7 @@ impl Contact {
         ticket
     }
 
-    /// The BMC answered a read of the power state.
+    /// Caches the result of a power state read.
     pub(in crate::node) fn note(&mut self, now: Mono, read: &PowerRead) {
         self.seen = Some(Seen {
             at: now,
@@ -71,12 +75,14 @@ impl Contact {
         });
     }
 
-    /// The machine is reached in another way now, or its session has ended.
+    /// Drops the cached reading and BMC session, after the BMC settings have changed or the session
+    /// has ended.
     pub(in crate::node) fn forget(&mut self) {
         self.seen = None;
     }
 
-    /// A command leaves: what was read before tells of the machine as it was.
+    /// Invalidates the reading, the detached read and the last heartbeat, because a command may
+    /// change the machine's state.
     pub(super) fn outdate(&mut self) {
         self.under_way = None;
         self.called = None;
@@ -85,34 +91,36 @@ impl Contact {
         }
     }
 
-    /// Whether a former holder's session has to be ended before anything is written.
+    /// Whether a previous holder's BMC session has to be ended before any command is sent.
     pub(in crate::node) fn must_fence(&self, node: &NodeRecord) -> bool {
         node.unfenced.is_some() && node.unfenced != self.fenced && PowerDriver::of(node).has_bmc()
     }
 
-    /// The former holder can do nothing more. What was read before may be out of date.
+    /// Records that the previous holder is fenced. Earlier readings may be out of date.
     pub(super) fn has_fenced(&mut self, node: &NodeRecord) {
         self.fenced.clone_from(&node.unfenced);
         self.outdate();
     }
 
-    /// The intent was claimed: only the command that its record names now counts.
+    /// Resets the fencing state after the intent was claimed, so that the command which the record
+    /// now names is fenced again.
     pub(in crate::node) fn has_claimed(&mut self) {
         self.fenced = None;
     }
 
-    /// What notes in the log that the former holder is fenced off, where that is still to be noted.
+    /// Returns the change that stores that the previous holder is fenced, if the record does not
+    /// show it yet.
     pub(in crate::node) fn fenced(&self, node: &NodeRecord) -> Option<NodeChange> {
         (node.unfenced.is_some() && !self.must_fence(node)).then_some(NodeChange::Fenced)
     }
 
-    /// The last reading, if it is as good as one made now.
+    /// Returns the last reading, if it is fresh enough to replace a new read.
     pub(in crate::node) fn reading(&self, now: Mono) -> Option<PowerReading> {
         let seen = self.seen.as_ref()?;
         seen.reading.filter(|_| now.since(seen.at) < READING_FRESH)
     }
 
-    /// The session of the last read, if it is likely to be open.
+    /// Returns the BMC session of the last read, if it is likely to be still open.
     pub(in crate::node) fn session(&self, now: Mono) -> Option<BmcSession> {
         let seen = self.seen.as_ref()?;
         seen.session
@@ -120,17 +128,18 @@ impl Contact {
             .filter(|_| now.since(seen.at) < SESSION_FRESH)
     }
 
-    /// Nothing waits for this read any more; whatever comes next may use its answer.
+    /// Marks a read in flight as detached: nothing waits for it any more, but the next work may use
+    /// its response.
     pub(in crate::node) fn leave(&mut self, ticket: Ticket) {
         self.under_way = Some(ticket);
     }
 
-    /// Takes over the read that is under way.
+    /// Takes the ticket of the detached read, so that the caller can wait for it.
     pub(super) fn take(&mut self) -> Option<Ticket> {
         self.under_way.take()
     }
 
-    /// Whether this is the answer to the read that nothing waited for. It is expected no longer.
+    /// Returns whether `ticket` belongs to the detached read, and clears that read if so.
     pub(in crate::node) fn ends(&mut self, ticket: Ticket) -> bool {
         self.under_way.take_if(|known| *known == ticket).is_some()
     }

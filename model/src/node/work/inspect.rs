@@ -1,5 +1,5 @@
-//! Inspection, `inspecting` to `manageable`: properties, ports and an inventory, as the BMC tells them over Redfish or the deploy
-//! agent in the machine.
+//! Inspection, `inspecting` to `manageable`: stores properties, ports and an inventory, which come
+//! from the BMC over Redfish or from the deploy agent.
 
 use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent, by};
 use crate::command::NodeChange;
@@ -24,7 +24,7 @@ impl WorkKind for Inspect {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
         match &*node.interfaces.inspect {
             "fake" => Ok(()),
-            // The machine is reached as its power interface reaches it.
+            // Inspection uses the BMC connection of the power interface.
             "redfish" if PowerDriver::of(node) == PowerDriver::Redfish => Ok(()),
             "agent" if rules.allows_unmanaged => {
                 agent::check(node, rules, "inspection", &[Slot::Power])
@@ -54,7 +54,8 @@ impl WorkKind for Inspect {
         }
         match inspect {
             "redfish" => Next::Do(vec![Step::ask(Call::ReadInventory)]),
-            // The agent may have reported, and the result was not stored.
+            // The previous holder may have read the inventory and stopped the agent without storing
+            // the result.
             "agent" if agent::may_be_gone(view) && !agent::stays(view) => {
                 agent::begin_boot(view, 0)
             }
@@ -77,7 +78,8 @@ impl WorkKind for Inspect {
     }
 
     fn silent(&self, view: NodeView<'_>, seen: &str) -> Next {
-        // An agent whose collector has failed may never learn which node it is.
+        // An agent whose collector has failed may never look up its node, so prefer the collector's
+        // error.
         let error = agent_error(&Report::among(view.context.written).collected.to_map());
         agent::silent(view, error.as_deref().unwrap_or(seen))
     }
@@ -87,7 +89,7 @@ impl WorkKind for Inspect {
     }
 }
 
-/// What is done to the machine when its agent has told all.
+/// Returns the actions that follow once the agent has returned the inventory.
 fn leave(view: NodeView<'_>) -> Vec<Step> {
     if agent::stays(view) {
         Vec::new()
@@ -99,7 +101,7 @@ fn leave(view: NodeView<'_>) -> Vec<Step> {
     }
 }
 
-/// Sends the requests of rules, none of them twice.
+/// Sends the HTTP requests of inspection rules (`api-call`), each at most once.
 fn send(view: NodeView<'_>, calls: Vec<WebCall>) -> Next {
     if view.taken_over {
         let text = "the conductor failed during the api-call of an inspection rule, which is not repeated; inspect the node again";
@@ -109,13 +111,13 @@ fn send(view: NodeView<'_>, calls: Vec<WebCall>) -> Next {
     Next::Do(calls.into_iter().map(step).collect())
 }
 
-/// The machine has told what it is made of.
+/// Builds the changes that store the inventory and what is derived from it.
 fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     let node = view.node;
     let objects = view.context.written;
     let mut options = InspectionOptions::clone(&view.context.knobs.inspection);
     if &*node.interfaces.inspect == "redfish" {
-        // A BMC knows only some of the cards, and none of their IP addresses.
+        // A BMC lists only some of the network cards, and none of their IP addresses.
         options.keep_ports = KeepPorts::All;
         if options.add_ports == AddPorts::Active {
             options.add_ports = AddPorts::Connected;
@@ -164,7 +166,8 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     if findings.calls.is_empty() {
         return done(changes, findings.decided);
     }
-    // Whoever is called can read the findings, and the next conductor knows that requests may have left.
+    // Save first, so that the called services can read the results, and the next conductor knows
+    // that requests may have been sent.
     let report = Report {
         calls: findings.calls,
         decided: findings.decided,

@@ -1,10 +1,13 @@
-//! Steps that consist of jobs of the BMC: firmware, RAID, keys. Each job goes through the stages of [`Stage`], and each stage is
-//! in the record before it begins (ADR 33).
+//! Steps that consist of BMC jobs: firmware, RAID and secure boot keys. Each job goes through the
+//! stages of [`Stage`], and each stage is stored in the record before it begins (ADR 33).
 //!
-//! - A job that the lock has announced is not sent again. If its answer is lost, only its result can end it.
-//! - An update begins anew only if it is certain that the BMC never had its file.
-//! - The machine is switched off at most once for a job, and only when the BMC says that the job is done or waits for that.
-//! - The node stays locked in a working state, where power sync, abort and undeploy cannot reach it.
+//! - A job that is announced in the lock is not sent again. If the response is lost, only its
+//!   visible result can complete the job.
+//! - An update is restarted only if it is certain that the BMC never received the file.
+//! - The machine is switched off at most once per job, and only when the BMC reports that the job
+//!   is done or waits for a restart.
+//! - The node stays locked in a working state, where power sync, abort and undeploy cannot affect
+//!   it.
 
 use super::{Next, NodeView, Step, plan};
 use crate::command::NodeChange;
@@ -22,17 +25,23 @@ use std::time::Duration;
 
 /// How long a job may run: Ironic's `firmware_update_overall_timeout`.
 const JOB_LIMIT: Duration = Duration::from_secs(7200);
-/// How long the result of a finished job may take to show. Some machines write firmware while they start, and start three times.
+/// How long the result of a finished job may take to show. Some machines write firmware while they
+/// start, and start three times.
 const RESULT_LIMIT: Duration = Duration::from_secs(1800);
-/// How long a download may take, or a machine that starts until its BMC sees the RAID controllers.
+/// The time limit for a download, and for a starting machine until its BMC lists the RAID
+/// controllers.
 const READY_LIMIT: Duration = Duration::from_secs(600);
-/// How long a machine is left alone after firmware whose version cannot be read: Ironic's `firmware_update_reboot_delay`.
+/// How long to wait after an update of firmware whose version cannot be read: Ironic's
+/// `firmware_update_reboot_delay`.
 const BLIND_WAIT: Duration = Duration::from_secs(300);
-/// A BMC that was told to restart goes on answering for up to half of this.
+/// How long to wait after a BMC restart command. The BMC keeps responding for up to half of this
+/// time.
 const BMC_STOPS: Duration = Duration::from_secs(60);
-/// How long a busy BMC is told to switch off for a task. One that was waiting longer ago may be writing by now.
+/// How long the power-off for a task is retried at a busy BMC. A task that was waiting longer ago
+/// may be writing firmware by now.
 const TASK_AGE_MAX: Duration = Duration::from_secs(15);
-/// Attempts to bring one file to a BMC. A rolling restart of three conductors can break three of them.
+/// The maximum number of attempts to transfer one file to a BMC. A rolling restart of three
+/// conductors can break three of them.
 const TRANSFERS_MAX: u8 = 4;
 
 const fn poll(call: Call, limit: Duration) -> Step {
@@ -50,7 +59,7 @@ fn fetch(update: &Update) -> Step {
     )
 }
 
-/// The running step, as the record has it.
+/// The running step and the progress of its jobs, read from the record.
 pub(super) struct Run<'a> {
     view: NodeView<'a>,
     flow: Flow,
@@ -60,7 +69,7 @@ pub(super) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// `None` if the running step is of another kind.
+    /// Returns `None` if the running step does not consist of BMC jobs.
     pub(super) fn of(view: NodeView<'a>, flow: Flow) -> Option<Self> {
         let step = Progress::of(view.node, flow).running()?.clone();
         let Kind::Jobs(kind) = steps::kind(view.node, flow, &step)? else {
@@ -76,7 +85,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// What the present stage does; `None` when all jobs are done.
+    /// Returns the actions of the current stage; `None` when all jobs are done.
     pub(super) fn begin(self) -> Option<Next> {
         let next = match Jobs::of(&self.step) {
             None => self.prepare(),
@@ -86,12 +95,13 @@ impl<'a> Run<'a> {
         Some(next.unwrap_or_else(Next::Fail))
     }
 
-    /// What has to be known before the first job.
+    /// Returns the actions that are needed before the jobs can be planned.
     fn prepare(self) -> Result<Next, String> {
         Ok(match self.kind {
             JobStep::Firmware => {
                 self.files_url()?;
-                // A wrong last file must not leave the machine half updated.
+                // Fetch all files first, so that a bad last file does not leave the machine half
+                // updated.
                 Next::Do(firmware::wanted(&self.step)?.iter().map(fetch).collect())
             }
             // Controllers have no power while the machine is off.
@@ -133,12 +143,12 @@ impl<'a> Run<'a> {
         Ok(Next::Do(steps))
     }
 
-    /// How long a busy BMC is tried, if less than usual.
+    /// Returns how long a busy BMC is retried, if that is shorter than usual.
     pub(super) fn patience(&self) -> Option<Duration> {
         (self.jobs.current.stage == Stage::Watch).then_some(TASK_AGE_MAX)
     }
 
-    /// Whether firmware may be being written.
+    /// Whether the BMC may be writing firmware now.
     pub(super) fn may_flash(&self) -> bool {
         self.kind == JobStep::Firmware
             && matches!(self.jobs.current.stage, Stage::Watch | Stage::Verify)
@@ -187,7 +197,7 @@ impl<'a> Run<'a> {
         vec![self.view.power(Some(state), PowerCause::Step)]
     }
 
-    /// The steps that look for the result of a job.
+    /// Returns the actions that check the result of a job.
     fn verify(&self, first: &Planned) -> Result<Vec<Step>, String> {
         let current = &self.jobs.current;
         Ok(match first {
@@ -195,14 +205,16 @@ impl<'a> Run<'a> {
                 let blind = update
                     .former(&current.before)
                     .is_none()
-                    // A file without a component may be a BIOS, which is written while the machine starts.
+                    // A file without a component may be a BIOS, which is written while the machine
+                    // starts.
                     .then_some(if update.component.is_some() {
                         BLIND_WAIT
                     } else {
                         RESULT_LIMIT
                     });
                 let wait = update.wait.map(Duration::from_secs).or(blind);
-                // It may still be written, and the lock protects it.
+                // Without a confirmation the firmware may still be being written, so keep the
+                // protecting lock for longer.
                 let limit = if current.is_confirmed {
                     RESULT_LIMIT
                 } else {
@@ -234,7 +246,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// What an answer means. An error says why the question is asked again.
+    /// Handles a response. An error is the reason why the call has to be repeated.
     pub(super) fn heard(mut self, answer: &Answer) -> Result<Next, String> {
         let node = self.view.node;
         let current = &mut self.jobs.current;
@@ -305,7 +317,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The update begins anew, as another job with the address of this conductor.
+    /// Restarts the update as a new job, which serves the file from this conductor.
     fn transfer_again(mut self, why: &str) -> Next {
         self.jobs.failed_transfers += 1;
         if self.jobs.failed_transfers < TRANSFERS_MAX {
@@ -358,16 +370,17 @@ impl<'a> Run<'a> {
                 return Ok(self.enter(Stage::Verify));
             }
         };
-        // This is no stage of its own: the next conductor reads the task again before it switches the machine off.
+        // The power-off is not a stage of its own, so that after a takeover the next conductor
+        // reads the task again first.
         let mut all = vec![Step::Settle(Duration::from_secs(wait.unwrap_or_default()))];
         all.extend(self.power(PowerRequest::Off)?);
         Ok(Next::Do(all))
     }
 
-    /// What follows when the steps of a stage are done.
+    /// Moves on after the actions of the current stage are done.
     pub(super) fn end(mut self, told: Option<Answer>) -> Next {
         let Some(first) = self.jobs.left.front() else {
-            // All files are as they should be.
+            // No jobs are planned yet, and all files have been fetched and checked.
             return match firmware::wanted(&self.step) {
                 Ok(updates) => self.planned(updates.into_iter().map(Planned::Update), Vec::new()),
                 Err(why) => Next::Fail(why),
@@ -406,7 +419,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    // --- The record -------------------------------------------------------------------------------
+    // --- The
+    // record -------------------------------------------------------------------------------
 
     fn planned(mut self, jobs: impl Iterator<Item = Planned>, changes: Vec<NodeChange>) -> Next {
         self.jobs.left = jobs.collect();

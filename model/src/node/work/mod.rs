@@ -1,11 +1,13 @@
-//! Work that holds a node's lock: one file for each kind, and one engine for what all kinds have in common.
+//! Work that holds a node's lock: one file for each kind, and one engine for what all kinds have in
+//! common.
 //!
-//! A kind of work is a small value that implements [`WorkKind`]: may it begin, what is done first, what an answer of the machine
-//! means, what the end changes, and how a failure reads. The [`engine`] ends the session of a former holder, opens sessions,
-//! announces commands, sends them, polls, and watches the time.
+//! A kind of work is a small value that implements [`WorkKind`]. It validates the request, plans
+//! the actions, interprets responses, and provides the final changes or the error message. The
+//! [`engine`] ends the BMC session of a previous holder, opens sessions, announces commands in the
+//! Raft log, sends them, polls, and enforces deadlines.
 //!
-//! To add a kind, write its file and name it in [`in_state`], if it is done in a provision state, or else in
-//! [`of_intent`].
+//! To add a kind, write its file and add it to [`in_state`] if it runs in a provision state, or
+//! else to [`of_intent`].
 
 mod adopt;
 mod agent;
@@ -51,88 +53,98 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a BMC may be away while work on its machine is under way. One that restarts is back within five minutes, which is also what
-/// Ironic gives it after an update of its firmware (`[redfish]firmware_update_wait_unresponsive_bmc`).
+/// How long a BMC may be unreachable during work on its machine. A BMC that restarts is back within
+/// five minutes, which is also what Ironic allows after a firmware update
+/// (`[redfish]firmware_update_wait_unresponsive_bmc`).
 const BMC_AWAY_MAX: Duration = Duration::from_secs(600);
 
-/// A kind of work, with what was asked for.
+/// The decisions that are specific to one kind of work. A value holds the arguments of its request.
 pub(super) trait WorkKind: fmt::Debug + Send + Sync {
-    /// Whether the node can do it; if not, with Ironic's words. Asked when a request arrives, and again when it has the
-    /// lock.
+    /// Checks whether the node can do this work, and returns Ironic's error if not. Called when a
+    /// request arrives, and again when it is about to take the lock.
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused>;
 
-    /// What enters the log together with the lock.
+    /// Returns the contents of the Raft entry that takes the lock.
     fn opening(&self, view: NodeView<'_>) -> LockEntry;
 
-    /// What is done first, once no former holder can act on the machine any more. A new holder of the lock begins here too:
-    /// see [`NodeView::taken_over`].
+    /// Plans the next actions from the record, once no previous holder can act on the machine any
+    /// more. A new holder of the lock starts here too: see [`NodeView::taken_over`].
     fn begin(&self, view: NodeView<'_>) -> Next;
 
-    /// What the answer to a question of this work means.
+    /// Interprets the response to an `Action::Call`.
     ///
     /// # Errors
-    /// The machine is not there yet, and is asked again. Why.
+    /// The reason why the call has to be repeated: the machine has not reached the expected state
+    /// yet.
     fn heard(&self, _: NodeView<'_>, _: StepAnswer<'_>) -> Result<Next, Box<str>> {
         Ok(Next::GoOn)
     }
 
-    /// What follows when all steps are done. `told` is the last answer to a question of this work.
+    /// Decides how to continue when all actions are done. `last_response` is the last response to a
+    /// call of this work.
     fn end(&self, view: NodeView<'_>, told: Option<Answer>) -> Next;
 
-    /// How long the BMC may be busy or silent before the work fails. Before anything was done to the machine little is lost, and
-    /// whoever mistyped an address wants to know.
+    /// Returns how long the BMC may be busy or unreachable before the work fails. The default is
+    /// shorter before the first command: failing then loses little, and a user who has mistyped an
+    /// address gets the error soon.
     fn patience(&self, view: NodeView<'_>) -> Duration {
         view.usual_patience()
     }
 
-    /// Whether the lock protects the machine now, so that a question is asked until its limit whatever the BMC says.
+    /// Whether the lock protects the machine now, so that a call is retried until its time limit
+    /// regardless of the error.
     fn keeps_lock(&self, _: NodeView<'_>) -> bool {
         false
     }
 
-    /// The least pause before a command is sent again that the BMC did not take just now; `None` if it was sent often enough.
+    /// Returns the minimum delay before a failed command is sent again; `None` if it must not be
+    /// retried any more.
     fn pause(&self, _: NodeView<'_>, _: NotTaken<'_>) -> Option<Duration> {
         Some(Duration::ZERO)
     }
 
-    /// What helps when the BMC does not take a command, however often it is sent.
+    /// Decides how to continue after a command has failed and is not retried.
     fn refused(&self, view: NodeView<'_>, refusal: NotTaken<'_>) -> Remedy {
         refusal
             .for_one_boot(view)
             .map_or(Remedy::None, Remedy::Instead)
     }
 
-    /// What follows when the deploy agent has not called in time. `seen` is the last sign of its machine.
+    /// Decides how to continue when the deploy agent has not sent a heartbeat in time.
+    /// `last_activity` describes the last observation of the machine.
     fn silent(&self, _: NodeView<'_>, seen: &str) -> Next {
         Next::Fail(seen.to_owned())
     }
 
-    /// How a failure reads in `last_error`. `reading`: the machine could not be read.
+    /// Formats an error for `last_error`. `is_read_error` is set if a read of the machine has
+    /// failed.
     fn failure(&self, node: &NodeRecord, error: &str, reading: bool) -> String;
 
-    /// What a failure changes besides `last_error`. Not for provision work: `node::early_end` ends that.
+    /// Returns the changes to store on failure, besides `last_error`. Not used for provision work,
+    /// which `node::early_end` ends.
     fn failed(&self, _: &NodeRecord) -> Vec<NodeChange> {
         Vec::new()
     }
 
-    /// Why a new holder of the lock cannot go on, where [`ProvisionState::at_takeover`] says that it fails; `None` if it can.
+    /// Returns the reason why a new lock holder cannot resume the work; `None` if it can. Only
+    /// called if [`ProvisionState::at_takeover`] is `Fail`.
     fn lost(&self, _: &NodeRecord) -> Option<String> {
         Some(String::new())
     }
 
-    /// Whether whoever asked for it waits for its end.
+    /// Whether the caller gets its response only when the work has ended.
     fn is_awaited(&self) -> bool {
         false
     }
 
-    /// The status of the answer when a command failed with this error.
+    /// Returns the HTTP status for the caller after a command has failed with this error.
     fn status(&self, error: &ReadError) -> u16 {
         error.status()
     }
 }
 
-/// The work that is done in a provision state; `None` where there is none. `asked` is the verb that leads there, with its
-/// arguments, while the node has not moved yet.
+/// Returns the work that runs in a provision state, if any. `requested` is the verb that leads to
+/// the state, with its arguments, as long as the transition has not been made.
 fn in_state(state: ProvisionState, asked: Option<(Verb, &Json)>) -> Option<Arc<dyn WorkKind>> {
     Some(match state {
         ProvisionState::Verifying => Arc::new(verify::Verify),
@@ -153,7 +165,7 @@ fn in_state(state: ProvisionState, asked: Option<(Verb, &Json)>) -> Option<Arc<d
     })
 }
 
-/// The work for an intent of a node in this provision state.
+/// Returns the work for an intent of a node in this provision state.
 fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKind>> {
     match kind {
         IntentKind::Power {
@@ -171,7 +183,8 @@ fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKin
     }
 }
 
-/// What the log holds of a request, and its work; `None` if a move of the provision state is all there is to it.
+/// Returns the intent kind and the work for a request; `None` if the request needs no lock, for
+/// example because it only changes the provision state.
 pub(super) fn of_request(
     node: &NodeRecord,
     request: &NodeRequest,
@@ -213,7 +226,7 @@ pub(super) fn of_request(
     Some((kind, work))
 }
 
-/// The work of a power change that has its turn.
+/// Returns the work for a queued power change.
 pub(super) fn of_queued(change: &Queued) -> Arc<dyn WorkKind> {
     Arc::new(power::Power::new(
         change.request,
@@ -222,36 +235,38 @@ pub(super) fn of_queued(change: &Queued) -> Arc<dyn WorkKind> {
     ))
 }
 
-/// What the rules for a request depend on besides the node. Whoever does not know it leaves it out: the owner asks again.
+/// The inputs of request validation besides the node record. A caller may leave unknown values at
+/// their defaults, because the owner validates the request again.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
     /// How long a `wait` step may be, in seconds.
     pub wait_step_max: Option<u32>,
-    /// What the configuration provides.
+    /// The services and features that the configuration provides.
     pub provided: Provided,
-    /// Whether a machine may be inspected with a ramdisk that baton does not have.
+    /// Whether a machine may be inspected with a ramdisk that baton does not serve.
     pub allows_unmanaged: bool,
 }
 
-/// What enters the log together with the lock.
+/// The contents of the Raft entry that takes the lock.
 #[derive(Debug)]
 pub(super) struct LockEntry {
     /// How long the work may take.
     pub(super) limit: Duration,
-    /// Besides the lock and the move of the provision state.
+    /// Further changes, besides the lock and the provision state transition.
     pub(super) changes: Vec<NodeChange>,
-    /// The first command, where it is known already: then the entry that opens the intent announces it.
+    /// The first command, if it is already known. The entry that opens the intent then also
+    /// announces it.
     pub(super) first: Option<BmcCommand>,
 }
 
 impl LockEntry {
-    /// Ironic has no limit for provision work, and a node may hang in it for ever; its own callback timeouts are 30
-    /// minutes.
+    /// Ironic has no limit for provision work, so a node may hang in it forever. This value equals
+    /// Ironic's callback timeouts of 30 minutes.
     const PROVISION_LIMIT: Duration = Duration::from_secs(1800);
 
-    /// For work behind a provision verb.
+    /// Creates the entry for work that a provision verb starts.
     fn provision(mut changes: Vec<NodeChange>) -> Self {
         changes.push(NodeChange::LastError(None));
         Self {
@@ -262,21 +277,22 @@ impl LockEntry {
     }
 }
 
-/// What a kind of work decides on.
+/// The read-only inputs for the decisions of a `WorkKind`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NodeView<'a> {
     pub(super) node: &'a NodeRecord,
     pub(super) context: Context<'a>,
-    /// The last reading, if it is as good as one made now.
+    /// The last power reading, if it is fresh enough to replace a new read.
     pub(super) seen: Option<PowerReading>,
-    /// When the deploy agent called last.
+    /// When the deploy agent sent its last heartbeat.
     pub(super) called: Option<Mono>,
-    /// A former holder of the lock has begun the work, or how far it has come is as uncertain as then.
+    /// Whether a previous lock holder has begun the work, or its progress is uncertain for another
+    /// reason.
     pub(super) taken_over: bool,
 }
 
 impl<'a> NodeView<'a> {
-    /// The last command that was announced for this work, be it by a former holder.
+    /// Returns the last command that was announced for this work, possibly by a previous holder.
     fn announced(&self) -> Option<&'a BmcWrite> {
         self.node.intent.as_ref()?.write.as_ref()
     }
@@ -286,7 +302,7 @@ impl<'a> NodeView<'a> {
         self.announced().and_then(|write| write.command.leads_to()) == Some(PowerReading::On)
     }
 
-    /// See [`WorkKind::patience`].
+    /// Returns the default of [`WorkKind::patience`].
     fn usual_patience(&self) -> Duration {
         if self.announced().is_some() {
             BMC_AWAY_MAX
@@ -295,7 +311,7 @@ impl<'a> NodeView<'a> {
         }
     }
 
-    /// Records the power state.
+    /// Returns the change that records the power state.
     pub(super) fn power(&self, state: Option<PowerState>, cause: PowerCause) -> NodeChange {
         NodeChange::Power {
             state,
@@ -305,18 +321,18 @@ impl<'a> NodeView<'a> {
     }
 }
 
-/// An answer to a question of the work.
+/// The response to an `Action::Call`, with its context.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StepAnswer<'a> {
     answer: &'a Answer,
-    /// Since it was asked first.
+    /// The time since the first attempt of the call.
     waited: Duration,
-    /// No other step comes after the question.
+    /// Whether no other action follows the call.
     is_last: bool,
 }
 
 impl StepAnswer<'_> {
-    /// The settled power state that was read.
+    /// Returns the power state in the response, unless it is unknown or still changing.
     fn power(&self) -> Option<PowerState> {
         match self.answer {
             Answer::Power(read) => PowerState::from_reading(read.power),
@@ -325,42 +341,45 @@ impl StepAnswer<'_> {
     }
 }
 
-/// One step of a piece of work.
+/// One operation that the engine executes for a piece of work. An Ironic step consists of any
+/// number of actions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Step {
-    /// Ask the machine, until [`WorkKind::heard`] is satisfied, at most so long.
+    /// Repeat a call until [`WorkKind::heard`] accepts the response, for at most `limit`.
     Ask {
         call: Call,
         limit: Duration,
-        /// Ask again whatever the BMC says: its machine starts.
+        /// Whether to retry after any error that does not need an operator, for example while the
+        /// machine starts.
         patient: bool,
     },
     /// Send a command.
     Send(BmcCommand),
-    /// Send a command, and go on if the BMC declines it.
+    /// Send a command, and continue even if the BMC declines it.
     Try(BmcCommand),
-    /// Poll until the machine is in this power state, at most so long.
+    /// Poll until the machine is in this power state, for at most `limit`.
     Await { state: PowerState, limit: Duration },
-    /// Wait until the deploy agent calls, at most so long.
+    /// Wait for the first heartbeat of the deploy agent, for at most this time.
     Expect(Duration),
-    /// Read the power state, and take the steps for it before those that are left.
+    /// Read the power state, and run the matching branch before the remaining actions.
     IfPower { on: Vec<Step>, off: Vec<Step> },
-    /// Continue like this.
+    /// Continue as if the `WorkKind` had returned this value.
     Then(Next),
-    /// Let time pass.
+    /// Sleep for this time.
     Settle(Duration),
-    /// Switch other machines, at most so long.
+    /// Switch the parent or child nodes, and wait for at most `limit`.
     Relatives {
         whom: Relatives,
         request: PowerRequest,
         limit: Duration,
-        /// Tells it from others of the same work.
+        /// Makes the request id unique within the work.
         number: usize,
     },
 }
 
 impl Step {
-    /// Longer than any answer takes, queueing included: it only guards against one that never comes.
+    /// Longer than any call takes, including its time in the queue. It only guards against a lost
+    /// response.
     const ANSWER_LIMIT: Duration = Duration::from_secs(180);
 
     const fn ask(call: Call) -> Self {
@@ -371,12 +390,14 @@ impl Step {
         }
     }
 
-    /// Asks the owners of other nodes to switch them.
+    /// Creates the action that requests a power change from the owners of the parent or child
+    /// nodes.
     fn relatives(whom: Relatives, request: PowerRequest, number: usize, knobs: &Knobs) -> Self {
         Self::Relatives {
             whom,
             request,
-            // As long as a request of theirs, and their wait for their locks.
+            // The time limit of their power change, plus the time that they may wait for their
+            // locks.
             limit: plan::limit(request, None, knobs) + knobs.lock_wait,
             number,
         }
@@ -387,22 +408,22 @@ impl Step {
     }
 }
 
-/// How a piece of work goes on.
+/// The decision of a `WorkKind` on how its work continues.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Next {
-    /// With the next step.
+    /// Continue with the next action.
     GoOn,
-    /// With these steps, in place of those that were left.
+    /// Replace the remaining actions with these.
     Do(Vec<Step>),
-    /// With what the record says, once these changes are in the log.
+    /// Commit these changes, then call `WorkKind::begin` again with the updated record.
     Note(Vec<NodeChange>),
-    /// It is done; these changes are in the entry that releases the lock.
+    /// The work has succeeded. These changes go into the entry that releases the lock.
     Done(Vec<NodeChange>),
-    /// It has failed, for this reason.
+    /// The work has failed for this reason.
     Fail(String),
 }
 
-/// Refuses what Ironic does not do to a node in maintenance.
+/// Refuses an operation if the node is in maintenance, with Ironic's message.
 fn check_maintenance(node: &NodeRecord, operation: &str) -> Result<(), Refused> {
     if !node.maintenance {
         return Ok(());
@@ -414,7 +435,7 @@ fn check_maintenance(node: &NodeRecord, operation: &str) -> Result<(), Refused> 
     Err(Refused::new(400, text))
 }
 
-/// What a new owner says of work that it cannot go on with.
+/// Returns the error message for work that a new owner cannot resume.
 pub(super) fn lost(node: &NodeRecord, host: &str, why: &str) -> String {
     format!(
         "The {} state can't be resumed by conductor {host}{why}. Moving to fail state.",

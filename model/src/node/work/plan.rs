@@ -1,5 +1,5 @@
-//! How each power interface does each request: a list of steps. Source: Ironic `ipmitool.py`, `redfish/power.py`,
-//! `fake.py`.
+//! The actions with which each power interface carries out each power request. Source: Ironic
+//! `ipmitool.py`, `redfish/power.py`, `fake.py`.
 
 use super::Step;
 use crate::hardware::PowerDriver;
@@ -11,10 +11,12 @@ use crate::node::power::{PowerRequest, PowerState};
 use crate::node::record::NodeRecord;
 use std::time::Duration;
 
-/// After a hard reset a machine reports `on` all along; Ironic waits this long before it believes that.
+/// A machine reads as on throughout a hard reset, so Ironic waits this long before it trusts the
+/// reading.
 const RESET_SETTLE: Duration = Duration::from_secs(15);
 
-/// The steps that fulfil `request`. `seen` is the state just read, where the plan depends on it.
+/// Returns the actions that carry out `request`. `seen` is the power state that was just read, if
+/// known.
 pub(super) fn plan(
     node: &NodeRecord,
     request: PowerRequest,
@@ -56,7 +58,8 @@ pub(super) fn plan(
         }
         _ if seen == Some(PowerState::Off) => vec![Step::power(On), on],
         (_, PowerRequest::Reboot) => vec![Step::power(Off), off, Step::power(On), on],
-        // Not the `GracefulRestart` of Redfish: every third machine lacks it, and nothing shows that it has ended.
+        // Redfish's `GracefulRestart` is not used: a third of the machines lack it, and its
+        // completion cannot be observed.
         (_, PowerRequest::SoftReboot) => vec![
             Step::power(SoftOff),
             wait(PowerState::Off, soft),
@@ -67,14 +70,15 @@ pub(super) fn plan(
     Ok(restoring_boot_device(node, steps))
 }
 
-/// A machine whose BMC forgets its boot device after one boot is told it again before each.
+/// Inserts a `SetBootDevice` before each start, if the node's BMC keeps the boot device for one
+/// boot only.
 fn restoring_boot_device(node: &NodeRecord, steps: Vec<Step>) -> Vec<Step> {
     let Some(device) = boot::remembered(node) else {
         return steps;
     };
     let order = BootOrder {
         device,
-        // IPMI keeps what it is told; it is repeated in case something else changed it.
+        // IPMI keeps a persistent device. It is set again in case something else has changed it.
         persistent: PowerDriver::of(node) == PowerDriver::Ipmi,
         mode: boot::wanted_mode(node),
     };
@@ -89,7 +93,7 @@ fn restoring_boot_device(node: &NodeRecord, steps: Vec<Step>) -> Vec<Step> {
     let mut all = Vec::with_capacity(steps.len() + 1);
     for step in steps {
         if starts(&step) {
-            // A machine starts also where its boot device could not be set again.
+            // Start the machine even if its boot device cannot be set.
             all.push(Step::Try(BmcCommand::SetBootDevice(order)));
         }
         all.push(step);
@@ -97,16 +101,17 @@ fn restoring_boot_device(node: &NodeRecord, steps: Vec<Step>) -> Vec<Step> {
     all
 }
 
-/// One call of an interface without a machine. Each change of the record draws anew, and every replica draws the same.
+/// Returns the delay that simulates one call of a fake interface. It is pseudo-random, derived from
+/// the node's id and revision, so all replicas get the same value.
 pub(super) fn fake_call(node: &NodeRecord, knobs: &Knobs) -> Step {
     let (high, low) = node.id.0.as_u64_pair();
     let mixed = (high ^ low ^ node.revision.0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     Step::Settle(knobs.fake_delay.drawn(mixed >> 32))
 }
 
-/// An upper bound of the time that a request may take, for its intent's limit.
+/// Returns an upper bound of the time that a request may take, for the limit of its intent.
 pub(super) fn limit(request: PowerRequest, timeout: Option<Duration>, knobs: &Knobs) -> Duration {
-    /// Reads before and after, and the commands themselves.
+    /// Time for the reads before and after, and for the commands themselves.
     const MARGIN: Duration = Duration::from_secs(60);
     let one = timeout.unwrap_or(if request.is_soft() {
         knobs.soft_timeout
@@ -114,6 +119,7 @@ pub(super) fn limit(request: PowerRequest, timeout: Option<Duration>, knobs: &Kn
         knobs.change_timeout
     });
     let halves = if request.is_reboot() { 2 } else { 1 };
-    // So long for the BMC to take a command, and as long for the machine to follow it.
+    // The timeout applies twice: until the BMC accepts a command, and until the machine has
+    // switched.
     one * halves * 2 + MARGIN
 }

@@ -1,4 +1,5 @@
-//! Power changes: a user's request, or power sync that forces the recorded state. `plan` has the commands of each driver.
+//! Power changes, for a user's request or for power sync that enforces the recorded state. `plan`
+//! has the commands of each driver.
 
 use super::{
     LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, plan,
@@ -23,15 +24,15 @@ use crate::node::unfinished::{self, Suspended, Unfinished};
 use crate::planted::planted;
 use std::time::Duration;
 
-/// How long a command of a former holder may take to have its effect. Longer than a machine stays off while its BMC power
-/// cycles it.
+/// How long a command of a previous holder may take to have its effect. It is longer than a machine
+/// stays off during a power cycle.
 const LATE_EFFECT: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Power {
     request: PowerRequest,
     timeout: Option<Duration>,
-    /// Power sync, if nobody.
+    /// `None` for power sync.
     caller: Option<Caller>,
 }
 
@@ -60,14 +61,16 @@ impl Power {
         self.caller.is_none()
     }
 
-    /// The machines that have to be switched before this one: a child cannot be on while its parent is off. Softly and for a
-    /// restart it goes alone, as in Ironic, and power sync switches nobody else.
+    /// Returns the action that switches related machines first, because a child cannot be on while
+    /// its parent is off. As in Ironic, a soft power-off or a reboot affects only this node. Power
+    /// sync never switches other nodes.
     fn relatives(self, view: NodeView<'_>) -> Option<Step> {
         let needs = match self.request {
             _ if self.is_by_sync() && !planted("sync-parents") => false,
-            // The parent has asked for this. It is locked, so it cannot be switched now.
+            // The request comes from the parent, which is locked and cannot be switched now.
             PowerRequest::On if self.caller == Some(Caller::Relative) => false,
-            // One in maintenance that is on is left alone; one that is off refuses.
+            // Skip a parent that is on and in maintenance. A parent that is off and in maintenance
+            // refuses the request.
             PowerRequest::On => view
                 .context
                 .parent
@@ -93,7 +96,7 @@ impl Power {
             view.power(state, self.cause()),
             NodeChange::TargetPower(None),
         ];
-        // What power sync does about a machine is no answer to why its node failed.
+        // A correction by power sync must not erase the reason why provisioning has failed.
         if !self.is_by_sync() || !node.provision_state.is_failed() {
             changes.push(NodeChange::LastError(None));
         }
@@ -103,7 +106,8 @@ impl Power {
         Next::Done(changes)
     }
 
-    /// The finding that holds the node, if a fault has appeared while the correction was queued.
+    /// Returns the correction that puts the node on hold, if its health has become critical while
+    /// the power-on was queued.
     fn new_fault(self, view: NodeView<'_>, answer: &Answer) -> Option<Correction> {
         let (knobs, Answer::Power(read)) = (view.context.knobs, answer) else {
             return None;
@@ -122,13 +126,14 @@ impl Power {
         })
     }
 
-    /// What a request does to other work on the node.
+    /// Returns the changes by which a power request affects other work on the node: a pending
+    /// clean-up, or suspended work.
     fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
         let node = view.node;
         if view.context.level < unfinished::LEVEL {
             return Vec::new();
         }
-        // The request has the last word on the power, not a clean-up that has yet to run.
+        // The request decides the power state, so cancel the power change of a pending clean-up.
         let mut left = Unfinished {
             power: None,
             ..node.unfinished
@@ -145,11 +150,12 @@ impl Power {
         Vec::from_iter(left.change(node, view.context.level))
     }
 
-    /// The restart that a former holder had announced last, if this is to be a restart: the machine may be in it.
+    /// Returns the last command that a previous holder announced for this reboot, if that command
+    /// may have restarted the machine.
     fn interrupted(self, view: NodeView<'_>) -> Option<&BmcWrite> {
         let write = view.announced()?;
         let restarts = match write.command {
-            // The machine was not yet told to come back, so the restart is not over: off again, then on.
+            // The power-on was not announced yet, so the reboot can safely start over.
             BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff) => false,
             BmcCommand::Power(_) => true,
             _ => false,
@@ -157,15 +163,16 @@ impl Power {
         (view.taken_over && self.request.is_reboot() && restarts).then_some(write)
     }
 
-    /// A machine that is off is switched on. One that is on has been restarted if its BMC is known to have taken the command;
-    /// else nobody can know.
+    /// Completes an interrupted reboot. A machine that is off is switched on. A machine that is on
+    /// counts as restarted only if the BMC is known to have accepted the command; otherwise the
+    /// result is unknown and the work fails.
     fn after_interruption(
         self,
         view: NodeView<'_>,
         write: &BmcWrite,
         seen: Option<PowerState>,
     ) -> Next {
-        // The last half of a restart: the machine was off before.
+        // A power-on is the second half of a reboot, so the machine was off before it.
         let is_certain = write.accepted || write.command == BmcCommand::Power(PowerAction::On);
         match seen {
             Some(PowerState::Off) => Next::Do(vec![
@@ -190,7 +197,7 @@ impl Power {
 impl WorkKind for Power {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
         let request = self.request;
-        // The parent refuses that itself; a child that knows says so at once.
+        // The parent would refuse the power-on too, but checking here fails the request at once.
         if let (PowerRequest::On, Some(parent), Some(id)) =
             (request, rules.parent, node.parent_node)
             && parent.is_off
@@ -233,7 +240,7 @@ impl WorkKind for Power {
         let mut limit = plan::limit(self.request, self.timeout, knobs);
         let mut first = None;
         if let Some(Step::Relatives { limit: more, .. }) = self.relatives(view) {
-            // The relatives come first, and take their time.
+            // The related nodes are switched first, so add their time limit.
             limit += more;
         } else if let Some(seen) = seen
             && (self.request.is_reboot() || seen != Some(target))
@@ -256,7 +263,8 @@ impl WorkKind for Power {
 
     fn begin(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
-        // Whoever is at the machine by now did not ask for it.
+        // Power sync may no longer act on the node, for example because it is in maintenance by
+        // now.
         if self.is_by_sync() && !view.context.is_synced(node) {
             return Next::Done(vec![NodeChange::TargetPower(None)]);
         }
@@ -298,7 +306,7 @@ impl WorkKind for Power {
         self.done(view, Some(self.request.target()))
     }
 
-    /// The time of the request.
+    /// Retries for as long as the timeout of the request.
     fn patience(&self, view: NodeView<'_>) -> Duration {
         self.timeout.unwrap_or(view.context.knobs.change_timeout)
     }
@@ -317,7 +325,8 @@ impl WorkKind for Power {
 
     fn failure(&self, _: &NodeRecord, error: &str, reading: bool) -> String {
         let request = self.request;
-        // A reboot is not read first in Ironic, so its read fails as the reboot itself does.
+        // Ironic does not read the power state before a reboot, so a failed read gets the message
+        // of a failed reboot.
         if reading && !request.is_reboot() {
             return format!("{FAILED} to '{request}': {error}");
         }
@@ -341,7 +350,8 @@ mod tests {
     use crate::node::knobs::Knobs;
     use uuid::Uuid;
 
-    /// What a new holder does with a restart after this command was announced, at a machine that is on.
+    /// Returns the decision of a new holder about a reboot whose last announced command is `write`,
+    /// if the machine is on.
     fn resumed(write: BmcWrite) -> Next {
         let mut node = NodeRecord::new(NodeId(Uuid::nil()), "redfish".into(), WallMs(0));
         node.interfaces.power = "redfish".into();
@@ -398,7 +408,8 @@ mod tests {
         work.heard(view, heard).expect("it decides at once")
     }
 
-    /// Every command that can be left behind has an answer, and only what must not be repeated can leave a doubt.
+    /// Every announced command leads to a decision, and only an unconfirmed command that must not
+    /// be repeated fails the reboot.
     #[test]
     fn every_interrupted_reboot_has_an_answer() {
         use PowerAction::{Cycle, Nmi, Off, On, Reset, SoftOff, SoftReset};

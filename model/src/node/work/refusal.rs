@@ -1,4 +1,4 @@
-//! What a kind of work makes of a command that the BMC does not take.
+//! The types with which a `WorkKind` decides how to handle a failed BMC command.
 
 use super::NodeView;
 use crate::hardware::PowerDriver;
@@ -6,22 +6,23 @@ use crate::machine::{BmcCommand, BmcError};
 use crate::node::interface::ReadError;
 use std::time::Duration;
 
-/// A command that the BMC did not take.
+/// A command that the BMC has not accepted, with its error.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::node) struct NotTaken<'a> {
     pub(super) command: &'a BmcCommand,
     pub(super) error: &'a ReadError,
-    /// How often it was sent in vain.
+    /// The number of failed attempts.
     pub(super) tries: u32,
 }
 
 impl NotTaken<'_> {
-    /// Nobody knows whether it was carried out, and it must not be repeated.
+    /// Whether it is unknown if the command was executed, and the command must not be repeated.
     pub(super) fn is_in_doubt(&self) -> bool {
         !self.command.is_repeatable() && self.error.may_pass() && !self.error.had_no_effect()
     }
 
-    /// The pause as `[redfish]` sets it, where this is a boot device and the BMC has said "not now".
+    /// Returns the retry delay from `[redfish]` if a busy BMC has rejected a boot device, or `None`
+    /// after the last attempt. For other failures the delay is zero.
     pub(super) fn boot_pause(&self, view: NodeView<'_>) -> Option<Duration> {
         let is_boot = matches!(self.command, BmcCommand::SetBootDevice(_));
         if is_boot && matches!(self.error.bmc(), Some(BmcError::Busy { .. })) {
@@ -31,7 +32,8 @@ impl NotTaken<'_> {
         }
     }
 
-    /// A lasting boot device that the BMC does not keep is told for one boot (Ironic `redfish/management.py`).
+    /// Returns the same boot command for one boot only, if a Redfish BMC has declined a persistent
+    /// boot device (Ironic `redfish/management.py`).
     pub(super) fn for_one_boot(&self, view: NodeView<'_>) -> Option<BmcCommand> {
         let mut command = self.command.clone();
         let order = match &mut command {
@@ -50,15 +52,16 @@ impl NotTaken<'_> {
     }
 }
 
-/// What helps when the BMC did not take a command.
+/// The way to continue after a command has failed.
 #[derive(Debug)]
 pub(in crate::node) enum Remedy {
-    /// Nothing; the work has failed, unless it can do without.
+    /// The work fails, unless the command is optional.
     None,
-    /// Another command in its place.
+    /// Send this command instead.
     Instead(BmcCommand),
-    /// To go on: what follows shows whether it was carried out.
+    /// Continue with the next action. A later check shows whether the command was executed.
     GoOn,
-    /// Nobody knows whether it was carried out, and it must not be repeated: the machine is looked at, as by a new holder of the lock.
+    /// It is unknown whether the command was executed, and it must not be repeated. Read the
+    /// machine and decide as after a takeover.
     Look,
 }

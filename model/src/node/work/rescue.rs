@@ -1,4 +1,5 @@
-//! Rescue: the machine of an instance boots the ramdisk with the deploy agent, and its owner can log in there. And the way back.
+//! Rescue and unrescue. In a rescue, the machine of an instance boots the ramdisk with the deploy
+//! agent, where the instance's user can log in.
 
 use super::{LockEntry, Next, NodeView, Rules, StepAnswer, WorkKind, agent, by, check_maintenance};
 use crate::command::NodeChange;
@@ -39,7 +40,8 @@ fn check(node: &NodeRecord, rules: Rules, what: &str) -> Result<(), Refused> {
     }
 }
 
-/// Forgets what a rescue has left in the record, and keeps this password, if there is one.
+/// Returns the changes that remove the ramdisk state, and store `password` or remove the stored
+/// one.
 fn forget(node: &NodeRecord, password: Option<&Value>) -> Vec<NodeChange> {
     forget_ramdisk(node)
         .into_iter()
@@ -77,12 +79,12 @@ impl WorkKind for Rescue {
         } else if &*view.node.interfaces.rescue == "fake" {
             self.end(view, None)
         } else if has_password(view.node) && agent::may_be_gone(view) {
-            // Once the agent has the password it does not answer any more.
+            // The agent stops responding once it has received the password.
             agent::begin_boot(view, 0)
         } else {
             agent::bring(view).unwrap_or_else(|| {
                 let login = has_password(view.node).then(|| agent::ask(view, AgentCall::Rescue));
-                // Its user logs in from his own network.
+                // The user logs in from the network of the instance.
                 let home = agent::connect(view, Network::Instance);
                 Next::Do(
                     login
@@ -95,7 +97,8 @@ impl WorkKind for Rescue {
         }
     }
 
-    /// The agent has the password. A next conductor has to know, since the networks may take long.
+    /// Saves that the agent has the password. The next conductor needs to know that, and connecting
+    /// the networks may take long.
     fn heard(&self, view: NodeView<'_>, _: StepAnswer<'_>) -> Result<Next, Box<str>> {
         Ok(Next::Note(vec![with_password(view.node, None)]))
     }

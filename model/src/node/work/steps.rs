@@ -1,5 +1,5 @@
-//! Cleaning, deployment and service: flows of steps. Each step is written down, carried out, and followed by the next, until
-//! the entry that ends the flow. `node::steps` knows which steps there are.
+//! Runs the flows of steps: cleaning, deployment and service. Each step is stored before it runs,
+//! and a last entry ends the flow. `node::steps` defines the steps.
 
 use super::jobs::Run;
 use super::{
@@ -27,14 +27,14 @@ use crate::node::unfinished;
 use serde_json::Value;
 use std::time::Duration;
 
-/// How long after a restart BIOS settings may take to be as wanted: large servers start twice for them, and take some
-/// five minutes each time.
+/// How long after a restart the BIOS settings may take to show the requested values. Large servers
+/// boot twice to apply them, for about five minutes each time.
 const BIOS_LIMIT: Duration = Duration::from_secs(1200);
 
 #[derive(Debug)]
 pub(super) struct Steps {
     flow: Flow,
-    /// The verb that asks for it, and its arguments.
+    /// The verb of the request and its arguments; `None` if the work was built from the record.
     asked: Option<(Verb, Json)>,
 }
 
@@ -44,13 +44,14 @@ impl Steps {
         Self { flow, asked }
     }
 
-    /// The steps of the node's power driver for a request.
+    /// Returns the actions of the node's power driver for a request.
     fn power(view: NodeView<'_>, request: PowerRequest) -> Result<Vec<Step>, String> {
         let from = |state| {
             let steps = plan::plan(view.node, request, None, Some(state), view.context.knobs);
             steps.map_err(|refused| String::from(refused.text))
         };
-        // How to reboot depends on the power state, and after a takeover the record may be behind.
+        // The actions of a reboot depend on the power state, and after a takeover the record may be
+        // out of date.
         let (on, off) = (from(PowerState::On)?, from(PowerState::Off)?);
         Ok(if on == off {
             on
@@ -59,7 +60,8 @@ impl Steps {
         })
     }
 
-    /// A change of BIOS settings: unless they are as wanted already, it is told, the machine restarts, and they are read back.
+    /// Returns the actions that change BIOS settings: send them, restart the machine, and read them
+    /// back. `on_response` skips these actions if the settings already have the requested values.
     fn bios(view: NodeView<'_>, change: BiosChange, step: &Value) -> Result<Vec<Step>, String> {
         let wanted = bios::wanted(step).unwrap_or_default();
         let mut all = match change {
@@ -78,13 +80,14 @@ impl Steps {
         Ok(all)
     }
 
-    /// Automated cleaning makes its list itself, from what the deploy agent offers.
+    /// Builds the step list of automated cleaning, from a runbook or from the steps that the deploy
+    /// agent offers.
     fn automated_cleaning(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
         let knobs = view.context.knobs;
         if !node.automated_clean.unwrap_or(knobs.automated_clean) {
             if ramdisk::is_left(node) && !self.leaves_agent(view) {
-                // Without steps it still ends the ramdisk that earlier work has left.
+                // An empty flow still shuts down the ramdisk that earlier work has left running.
                 return Next::Note(Progress::of(node, Flow::Clean).begin(Vec::new()));
             }
             Next::Done(vec![by(Self::way_out(node))])
@@ -122,7 +125,7 @@ impl Steps {
         }
     }
 
-    /// The verb that ends automated cleaning.
+    /// Returns the verb that ends automated cleaning.
     const fn way_out(node: &NodeRecord) -> Verb {
         if node.retired {
             Verb::Manage
@@ -131,14 +134,15 @@ impl Steps {
         }
     }
 
-    /// Whether the flow is automated cleaning, whose list is not known yet.
+    /// Whether the flow is automated cleaning and has no step list yet.
     fn makes_list(&self, node: &NodeRecord) -> bool {
         self.flow == Flow::Clean
             && !steps::is_manual(node)
             && !Progress::of(node, self.flow).is_known()
     }
 
-    /// What follows `changes`, which are what the running step has brought.
+    /// Moves on to the next step, or ends the flow. `changes` are the results of the step that has
+    /// just run.
     fn next(&self, view: NodeView<'_>, mut changes: Vec<NodeChange>) -> Next {
         let node = view.node;
         if steps::is_to_end(node, self.flow) {
@@ -173,7 +177,7 @@ impl Steps {
         }
         if ramdisk::is_left(node) && !has_ended {
             if step.is_some() {
-                // The last step is stored as done first, so that nobody repeats it.
+                // Store the last step as done first, so that it is not repeated after a takeover.
                 changes.extend(progress.pause().into_iter().chain(token));
                 return Next::Note(changes);
             }
@@ -191,18 +195,18 @@ impl Steps {
             Some(StepKind::Power(request)) => request != PowerRequest::On,
             _ => step["reboot_requested"] == true,
         };
-        // Below feature level 3 only a token shows that there is a ramdisk to end.
+        // Below feature level 3, the token is the only sign that a ramdisk has to be shut down.
         has_stopped
             && (view.context.level >= unfinished::LEVEL
                 || steps::needs_agent_again(view.node, self.flow))
     }
 
-    /// Whether the machine goes on running the agent after this flow.
+    /// Whether the agent keeps running after this flow.
     fn leaves_agent(&self, view: NodeView<'_>) -> bool {
         self.flow == Flow::Clean && agent::stays(view)
     }
 
-    /// The entry that ends the flow.
+    /// Returns the changes that end the flow.
     fn finish(&self, view: NodeView<'_>, mut changes: Vec<NodeChange>) -> Next {
         let node = view.node;
         let is_cleaning = self.flow == Flow::Clean;
@@ -224,14 +228,15 @@ impl Steps {
         Next::Done(changes)
     }
 
-    // --- The deploy agent -------------------------------------------------------------------------
+    // --- The deploy
+    // agent -------------------------------------------------------------------------
 
-    /// What brings a step on whose work is done in the machine: first its ramdisk is booted, then the agent in it is asked which
-    /// steps it has.
+    /// Advances a step that needs the deploy agent: first boots the ramdisk, then fetches the
+    /// agent's list of steps, then runs the step.
     fn with_agent(&self, view: NodeView<'_>, kind: StepKind, step: &Value) -> Next {
         let node = view.node;
         let ramdisk = Ramdisk::of(node);
-        // A machine for which there is no image need not be switched off.
+        // Prepare the image first, so that the machine is not switched off if the image is missing.
         if ramdisk.is_none() && self.flow == Flow::Deploy && kind == StepKind::Ramdisk {
             return Next::Do(vec![agent::ask(view, AgentCall::PrepareImage)]);
         }
@@ -239,7 +244,7 @@ impl Steps {
             (None, Some(ramdisk)) => ramdisk,
             (next, _) => return next.unwrap_or(Next::GoOn),
         };
-        // Automated cleaning gets its steps from the response, so it always asks.
+        // Automated cleaning builds its list from the response, so it always makes this call.
         let Some(version) = ramdisk.listed(self.flow).filter(|_| !self.makes_list(node)) else {
             let list = AgentCall::ListSteps(self.flow);
             return Next::Do(vec![agent::ask(view, list)]);
@@ -261,7 +266,8 @@ impl Steps {
         }
     }
 
-    /// Ends the ramdisk after the last step, and starts the instance if there is one.
+    /// Returns the actions that shut down the ramdisk after the last step, and start the instance
+    /// if there is one.
     fn end_ramdisk(&self, view: NodeView<'_>) -> Vec<Step> {
         if self.flow == Flow::Clean {
             return agent::shut_down(view, Some(Network::Nothing));
@@ -271,7 +277,8 @@ impl Steps {
         all
     }
 
-    /// The agent has told which steps it has.
+    /// Merges the steps that the agent has listed into the flow. Fails if a required step is
+    /// missing.
     fn listed(&self, view: NodeView<'_>, found: &AgentSteps) -> Next {
         let node = view.node;
         let mut progress = Progress::of(node, self.flow);
@@ -333,7 +340,7 @@ impl WorkKind for Steps {
     }
 
     fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        // Work that goes on after a hold keeps its agent, and may have jobs left.
+        // Work that continues after a hold keeps its agent, and may have jobs left.
         let goes_on = matches!(self.asked, Some((Verb::Unhold, _)));
         let entry = if goes_on || steps::uses_agent(view.node) {
             agent::opening
@@ -436,7 +443,8 @@ impl WorkKind for Steps {
         steps.map_or_else(Next::Fail, Next::Do)
     }
 
-    /// BIOS settings, before the machine is told anything or after its restart.
+    /// Handles the responses for jobs, the agent's list of steps, and BIOS settings, which are read
+    /// before the change and after the restart.
     fn heard(&self, view: NodeView<'_>, heard: StepAnswer<'_>) -> Result<Next, Box<str>> {
         if let Some(run) = Run::of(view, self.flow) {
             return run.heard(heard.answer).map_err(Into::into);
@@ -454,7 +462,7 @@ impl WorkKind for Steps {
                     .and_then(|step| bios::wanted(step).ok())
                     .unwrap_or_default();
                 if heard.is_last {
-                    // A password is always sent, and always read as null.
+                    // A password always reads as null, so it is always sent and cannot be verified.
                     let has =
                         Value::Object(found.bios.as_ref().map(Json::to_map).unwrap_or_default());
                     wanted.retain(|name, _| has[name].get("value") != Some(&Value::Null));
@@ -467,7 +475,7 @@ impl WorkKind for Steps {
             _ => String::new(),
         };
         match (wrong.is_empty(), heard.is_last) {
-            // As wanted already: nothing is sent and nothing restarts.
+            // The settings already have the requested values, so skip the command and the restart.
             (true, false) => Ok(Next::Do(Vec::new())),
             (true, true) | (false, false) => Ok(Next::GoOn),
             (false, true) => {
@@ -478,7 +486,7 @@ impl WorkKind for Steps {
         }
     }
 
-    /// The running step has done its part.
+    /// Collects the results of the running step after its actions are done, and moves on.
     fn end(&self, view: NodeView<'_>, told: Option<Answer>) -> Next {
         if let Some(run) = Run::of(view, self.flow) {
             return run.end(told);
@@ -501,7 +509,7 @@ impl WorkKind for Steps {
             return next;
         }
         let Some(step) = step else {
-            // The ramdisk was ended.
+            // No step is running, so the finished actions were those of `end_ramdisk`.
             let state = match self.flow {
                 Flow::Clean => agent::stopped(node),
                 Flow::Deploy | Flow::Service => PowerState::On,
@@ -517,7 +525,7 @@ impl WorkKind for Steps {
                 if let Some(Answer::Firmware(found)) = told {
                     learnt.extend(bios::findings(node, found));
                 }
-                // Unless the settings were as wanted already, the machine was restarted.
+                // The machine was restarted, unless the settings already had the requested values.
                 if view.has_started_machine() {
                     learnt.push(view.power(Some(PowerState::On), PowerCause::Step));
                 }
@@ -550,7 +558,8 @@ impl WorkKind for Steps {
         self.next(view, learnt)
     }
 
-    /// Whether a machine was restarted for its BIOS settings shows in the settings, and whether a job was started shows in its result.
+    /// Continues after an uncertain BIOS restart or job command, because the check of the settings
+    /// or of the job's result shows whether it was executed.
     fn refused(&self, view: NodeView<'_>, refusal: NotTaken<'_>) -> Remedy {
         let progress = Progress::of(view.node, self.flow);
         let step = progress.running();
@@ -572,7 +581,7 @@ impl WorkKind for Steps {
         short.unwrap_or_else(|| view.usual_patience())
     }
 
-    /// A BMC that updates itself may refuse logins, or show another certificate.
+    /// A BMC that updates its own firmware may refuse logins, or present another certificate.
     fn keeps_lock(&self, view: NodeView<'_>) -> bool {
         Run::of(view, self.flow).is_some_and(|run| run.may_flash())
     }

@@ -1,4 +1,5 @@
-//! Undeployment, `deleting` to `cleaning`: the machine is switched off and its instance forgotten.
+//! Undeployment, `deleting` to `cleaning`: switches the machine off and removes its instance from
+//! the record.
 
 use super::{
     LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, by,
@@ -18,7 +19,7 @@ use crate::node::steps::end_lease;
 #[derive(Debug)]
 pub(super) struct TearDown;
 
-/// Cleaning follows, under the same lock.
+/// Removes the instance from the record. Cleaning follows under the same lock.
 fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
     let mut info = view.node.driver_internal_info.to_map();
     let mut changes = Vec::from_iter(end_lease(&mut info));
@@ -33,8 +34,9 @@ fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
     Next::Note(changes)
 }
 
-/// Empties all virtual drives, whatever the boot interface: users can insert media too. Where that may have been a project, a BMC
-/// that keeps one fails the undeployment.
+/// Returns the action that empties all virtual drives, whatever the boot interface, because users
+/// can insert media too. If the node has an owner or a lessee, who may have done so, a failure to
+/// eject fails the undeployment.
 fn eject_all(node: &NodeRecord) -> Option<Step> {
     let has_drives =
         PowerDriver::of(node) == PowerDriver::Redfish || BootWay::of(node) == Some(BootWay::Media);
@@ -44,7 +46,8 @@ fn eject_all(node: &NodeRecord) -> Option<Step> {
 }
 
 impl WorkKind for TearDown {
-    /// A tear-down that fails forgets the instance, so one that cannot reach the machine must not begin.
+    /// Even a failed tear-down removes the instance, so it must not begin if the machine cannot be
+    /// reached.
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
         match validate(node, Slot::Power, rules.provided) {
             Validation::Bad(reason) if PowerDriver::of(node).has_bmc() => {
@@ -59,13 +62,15 @@ impl WorkKind for TearDown {
     }
 
     fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        // Work that waited for the machine was ended for this, so there is no way back.
+        // In a waiting state, the running work has already been ended for this request, so the
+        // limit must not refuse it.
         let is_free = !view.node.provision_state.is_waiting();
         let limit = is_free.then_some(NodeChange::CheckLimit {
             work: LimitedWork::Unprovisioning,
             max: view.context.knobs.limits.concurrent_clean,
         });
-        // Whoever knows its port must not get to the next tenant. Ironic does the same.
+        // Disable the console, as Ironic does, so that a user who knows its port cannot reach the
+        // next tenant's machine.
         let console = console::is_enabled(view.node)
             .then_some(NodeChange::Edit(NodeEdit::ConsoleEnabled(false)));
         let changes = limit.into_iter().chain(console).chain(agent::revoke(view));
@@ -87,7 +92,8 @@ impl WorkKind for TearDown {
         if heard.power() != Some(PowerState::Off) {
             steps = agent::stop(view);
         }
-        // Cleaning will not know any more what the instance has asked for.
+        // Reset the firmware settings now: during cleaning, the settings of the instance are no
+        // longer in the record.
         steps.extend(agent::firmware(view.node, false));
         steps.extend(eject_all(view.node));
         steps.extend(agent::connect(view, Network::Nothing));

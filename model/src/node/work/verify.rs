@@ -1,4 +1,4 @@
-//! Verification, `enroll` to `manageable`: the BMC answers.
+//! Verification, `enroll` to `manageable`: checks that the BMC responds.
 
 use super::{LockEntry, Next, NodeView, Rules, Step, StepAnswer, WorkKind, by};
 use crate::hardware::{PowerDriver, fake};
@@ -9,7 +9,7 @@ use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
 use std::time::Duration;
 
-/// How long a machine may be on its way between two power states.
+/// How long a machine may report a transitional power state.
 const TRANSITION_LIMIT: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]

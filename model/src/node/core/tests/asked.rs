@@ -1,4 +1,4 @@
-//! What a record asks for is done, or refused by name before anything is changed.
+//! Each setting in a node record is either honored, or refused by name before anything is changed.
 
 use super::deployment::object;
 use super::*;

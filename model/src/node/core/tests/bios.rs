@@ -1,11 +1,12 @@
-//! Steps that change a BIOS: told, restarted, read back; skipped where nothing is to change; fake ones.
+//! Steps that change BIOS settings: send, restart and read back; skipping if nothing changes; the
+//! fake interface.
 
 use super::*;
 use crate::node::provision::Verb;
 use crate::object::Kind;
 use serde_json::{Value, json};
 
-/// The command of [`apply_steps`].
+/// Returns the command that [`apply_steps`] causes.
 fn apply() -> BmcCommand {
     BmcCommand::ApplyBios(Json::parse(r#"{"Virtualization":"True"}"#).expect("JSON"))
 }
@@ -41,7 +42,7 @@ fn apply_steps() -> Value {
 }
 
 impl World {
-    /// The table of settings that the API shows.
+    /// Returns the BIOS settings that the API shows.
     fn table(&self) -> Value {
         let object = self.state.objects().get(Kind::Bios, NODE.0);
         Value::Object(

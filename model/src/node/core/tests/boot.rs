@@ -1,4 +1,5 @@
-//! What the machine boots from: reads beside long work, changes under the lock, and devices that BMCs forget.
+//! Boot settings: reads during long work, changes under the lock, and BMCs that keep a boot device
+//! for one boot only.
 
 use super::*;
 use crate::machine::{BootDevice, BootMode, BootOrder};
@@ -89,7 +90,7 @@ fn a_read_does_not_wait_for_long_work() {
         Ok(NodeAnswer::Machine(Box::new(Answer::Boot(state))))
     );
     assert_eq!(world.record().provision_state, ProvisionState::Cleaning);
-    // A change does wait, and in the end it is refused.
+    // A change does wait for the lock, and times out.
     world.request(3, DISK);
     world.advance(Duration::from_secs(11));
     assert_eq!(world.status(3), 409);
@@ -198,7 +199,7 @@ fn a_device_that_the_bmc_keeps_for_one_boot_is_told_again_before_each() {
     world.advance(Duration::from_secs(5));
     assert_eq!(world.acted, [OFF, once.clone(), ON]);
 
-    // A machine that cannot be told starts all the same.
+    // The machine is started even if its boot device cannot be set.
     world.acted.clear();
     world.takes = [Ok(()), refuses("set boot device")].into();
     world.power(3, PowerRequest::Reboot);
@@ -207,7 +208,7 @@ fn a_device_that_the_bmc_keeps_for_one_boot_is_told_again_before_each() {
     assert_eq!(world.record().power_state, Some(PowerState::On));
     assert_eq!(world.record().last_error, None);
 
-    // One that keeps the next device is not told again.
+    // Once the BMC accepts a persistent device, baton no longer sets it before each boot.
     world.request(4, DISK);
     world.acted.clear();
     world.power(5, PowerRequest::Reboot);
@@ -252,7 +253,7 @@ fn what_the_bmc_tells_of_its_firmware_is_kept_when_the_node_is_managed() {
     assert_eq!(kept(Kind::Firmware), None, "its interface shows none");
 }
 
-/// A BMC says "not now" while its machine is in its self-test.
+/// A BMC responds with busy while its machine runs the power-on self-test.
 #[test]
 fn a_boot_device_is_told_again_while_the_bmc_asks_for_patience() {
     let busy = || {

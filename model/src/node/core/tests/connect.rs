@@ -1,4 +1,4 @@
-//! Where a machine is connected during work, after it, and after work that has failed.
+//! The networks that a machine is connected to during work, after it, and after a failure.
 
 use super::deployment::STEP;
 use super::*;
@@ -6,7 +6,7 @@ use crate::machine::{BootDevice, Network};
 use crate::node::cleanup;
 use serde_json::json;
 
-/// A machine that Neutron connects.
+/// Configures Neutron as available.
 fn connected(world: &mut World) {
     world.knobs.provided.networks = true;
 }
@@ -30,7 +30,7 @@ fn a_machine_is_in_the_network_of_its_ramdisk_then_of_its_instance_and_then_in_n
         world.last_error()
     );
     assert_eq!(world.agent.connected, [Network::Ramdisk, Network::Instance]);
-    // What is connected is off: nobody sees two networks at once.
+    // Networks are changed only while the machine is off, so no running system sees both.
     world.knobs.automated_clean = false;
     assert_eq!(
         world.verb(Verb::Delete, json!({})),
@@ -60,7 +60,7 @@ fn while_the_network_service_is_away_a_deployment_waits_and_says_for_what() {
     assert_eq!(world.agent.connected, []);
     let waits = world.core.live(world.now).waiting_for.unwrap_or_default();
     assert!(waits.contains("Neutron: connection refused"), "{waits}");
-    // Another conductor waits on, and nothing is done twice.
+    // The next conductor continues to wait, and repeats nothing.
     world.rebuild();
     world.advance(Duration::from_secs(300));
     assert_eq!(
@@ -74,7 +74,7 @@ fn while_the_network_service_is_away_a_deployment_waits_and_says_for_what() {
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// A machine in this state, for which the work of this verb has begun.
+/// Returns a node that was in `state`, and has started the work of `verb`.
 fn begun(state: ProvisionState, verb: Verb) -> World {
     let mut world = World::deployable(|node| {
         node.interfaces.network = "neutron".into();

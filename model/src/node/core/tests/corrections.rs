@@ -29,7 +29,7 @@ impl World {
         self.decide(CorrectionsCommand::Hold { reason, until });
     }
 
-    /// Other machines of the rack are found off. Their starts stay in the queue.
+    /// Lets other machines of the rack be found off. Their starts stay in the queue.
     fn others_differ(&mut self, numbers: std::ops::Range<u128>) {
         for id in numbers.map(|number| NodeId(Uuid::from_u128(100 + number))) {
             let mut record = NodeRecord::new(id, "ipmi".into(), WallMs(0));
@@ -46,7 +46,7 @@ impl World {
         }
     }
 
-    /// The same, and their starts are over.
+    /// Like `others_differ`, and also completes their starts.
     fn others_were_corrected(&mut self, numbers: std::ops::Range<u128>) {
         self.others_differ(numbers.clone());
         for number in numbers {
@@ -287,7 +287,7 @@ fn a_machine_with_a_fault_is_started_only_once_the_fault_is_gone_and_an_operator
     let mut world = running();
     world.hardware.health = Some(Health::Critical);
     world.interval();
-    // It has cooled down by the time that it is found off.
+    // The machine has cooled down by the time that it is found off.
     world.hardware.health = Some(Health::Ok);
     world.is_switched_off();
     assert_eq!(world.held_for(), Some(HoldReason::Fault));
@@ -445,7 +445,7 @@ fn a_takeover_keeps_the_fault_of_a_sensor_and_a_fault_does_not_keep_the_brake() 
     world.hardware.fan = Some(Health::Critical);
     world.advance(SECOND * 240);
     assert!(!world.state.is_braked());
-    // The mock draws the time of the first round from the index of the log.
+    // The harness derives the random time of the first sensor round from the log index.
     world.index += 50_000;
     world.rebuild();
     let reads = world.reads;
@@ -485,7 +485,8 @@ fn a_restore_forgets_which_machines_ran_before_an_outage() {
     assert_eq!(node.held, None);
 }
 
-/// A machine that was free and off in the backup.
+/// Returns a node that was available and off in the backup. `now` is the actual state of its
+/// machine.
 fn restored(now: PowerReading) -> World {
     let mut world = World::new(|node| {
         node.provision_state = ProvisionState::Available;

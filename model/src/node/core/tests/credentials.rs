@@ -1,4 +1,4 @@
-//! A refused login is written down once, and who made the machine is asked once.
+//! A refused login is stored once, and the vendor is looked up once.
 
 use super::*;
 use crate::json::Json;
@@ -11,7 +11,7 @@ fn refused() -> BmcError {
     }
 }
 
-/// As the sync pool answers for a BMC that it leaves alone.
+/// Returns the error of the sync pool while its circuit breaker is open after a refused login.
 fn barred() -> Result<PowerReading, ReadError> {
     Err(ReadError::Barred {
         last: refused(),
@@ -40,7 +40,7 @@ fn a_refused_login_is_in_the_record_once_and_gone_when_it_works_again() {
         error.contains("refused user `admin`; baton asks no more"),
         "{error}"
     );
-    // In fault it is looked at again and again, and nothing is written.
+    // Recovery keeps reading the node during the fault, and nothing is written.
     let index = world.index;
     world.advance(Duration::from_secs(3000));
     assert_eq!(world.index, index);
@@ -84,7 +84,7 @@ fn new_driver_info_takes_the_refusal_out_of_the_record_at_once() {
     assert_eq!(world.failures(), 0, "it was read at once");
 }
 
-/// Counts the reasons to log in that the record got since it was refused first.
+/// Runs `act`, and returns 1 if the record has got a new reason to log in, else 0.
 fn reasons(world: &mut World, act: impl FnOnce(&mut World)) -> usize {
     let before = world.record().login_reason;
     let asked = world.reads;
@@ -115,7 +115,7 @@ fn each_sign_that_somebody_repaired_something_is_a_reason_to_log_in() {
         world.interval();
         assert_eq!(world.record().reason_to_log_in(), LogIndex(0));
         assert_eq!(reasons(&mut world, sign), 1);
-        // Refused again: the reason is spent.
+        // The login is refused again, which uses up the reason.
         world.advance(Duration::from_secs(1));
         assert_eq!(world.record().reason_to_log_in(), LogIndex(0));
         world.bmc = Ok(PowerReading::Off);
@@ -203,7 +203,8 @@ fn a_fake_delay_lies_between_its_bounds_and_is_mostly_short() {
         .map(|n| delay.drawn(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32))
         .collect();
     assert!(draws.iter().all(|draw| (shortest..=longest).contains(draw)));
-    // A triangle with its top at the start has three quarters of its draws in its first half.
+    // A triangular distribution with its peak at the minimum has three quarters of its samples in
+    // the lower half.
     let short = draws
         .iter()
         .filter(|draw| **draw <= Duration::from_secs(3))

@@ -1,4 +1,4 @@
-//! Work with a deploy agent in the machine, from the boot of its ramdisk to its end, on a scripted agent.
+//! Work with a scripted deploy agent, from the boot of the ramdisk to its shutdown.
 
 use super::*;
 use crate::machine::{AgentCall, AgentFailure, AgentSteps, BootDevice, Inventory, Network};
@@ -7,10 +7,10 @@ use crate::node::steps::{CleaningRunbooks, Flow};
 use crate::object::ObjectCommand;
 use serde_json::json;
 
-/// How long each of its steps takes.
+/// How long each step of the agent takes.
 pub(super) const STEP: Duration = Duration::from_secs(40);
 
-/// A deploy agent that carries each step out once.
+/// A scripted deploy agent that runs each step once.
 #[derive(Default)]
 pub(super) struct Agent {
     pub(super) done: Vec<String>,
@@ -18,25 +18,25 @@ pub(super) struct Agent {
     pub(super) offers: Vec<serde_json::Value>,
     /// The version of its list of steps.
     pub(super) version: u32,
-    /// When the last of them ends.
+    /// When the most recently started step ends.
     ends: Mono,
     prepared: u32,
     finished: u32,
     pub(super) rescued: u32,
-    /// Requests of inspection rules.
+    /// The number of HTTP requests of inspection rules.
     pub(super) web_calls: u32,
     /// The step that fails.
     pub(super) fails: Option<&'static str>,
-    /// To which networks the machine was connected, one after another.
+    /// The networks that the machine was connected to, in order.
     pub(super) connected: Vec<Network>,
-    /// Neutron is away until then.
+    /// Neutron is unreachable until this time.
     pub(super) away_until: Mono,
 }
 
 impl Agent {
     fn list(&self, flow: Flow) -> AgentSteps {
         let step = |name: &str, priority: u32| {
-            // Only cleaning does them without being asked.
+            // These steps run by default only in cleaning.
             let priority = if flow == Flow::Clean { priority } else { 0 };
             let interface = if name.ends_with("_configuration") {
                 "raid"
@@ -172,7 +172,7 @@ impl World {
         found.map(|(_, answer)| answer.clone()).expect("an answer")
     }
 
-    /// The machine has booted the ramdisk, and its agent calls.
+    /// Sends the heartbeat of the agent, as after a boot of the ramdisk.
     pub(super) fn agent_calls(&mut self) {
         let ramdisk = Ramdisk::of(self.record()).expect("it boots a ramdisk");
         let token = ramdisk.token().to_owned();
@@ -204,7 +204,7 @@ fn a_deployment_writes_its_image_once_and_boots_the_disk() {
             .acted
             .contains(&BmcCommand::InsertMedia(medium.into()))
     );
-    // Nobody else is let in, and the agent's second call writes nothing.
+    // A wrong token is refused, and a repeated heartbeat writes nothing.
     assert!(
         matches!(world.heartbeat(7, "wrong"), Err(NodeError::Refused(refused)) if refused.status == 400)
     );
@@ -289,7 +289,8 @@ fn a_boot_that_takes_longer_than_usual_is_tried_again_soon() {
     assert!(waits.ends_with("such machines took up to 100 s"), "{waits}");
     world.advance(Duration::from_secs(30));
     assert_eq!(boots(&world), 2);
-    // The second one has all the time that is configured: some machines are slower once.
+    // The second boot gets its full share of the configured time, because a machine may be slow
+    // once.
     world.advance(Duration::from_secs(800));
     assert_eq!(world.state(), ProvisionState::WaitCallBack);
     world.advance(Duration::from_secs(200));
@@ -364,7 +365,7 @@ fn automated_cleaning_runs_what_the_agent_offers_and_switches_the_machine_off() 
     );
 }
 
-/// `automated_cleaning_step_source`
+/// Covers the option `automated_cleaning_step_source`.
 #[test]
 fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
     let runbooks = CleaningRunbooks {
@@ -416,7 +417,7 @@ fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
     }
 }
 
-/// `fast_track`
+/// Covers the option `fast_track`.
 #[test]
 fn the_agent_that_cleaned_a_machine_deploys_it_too_while_it_calls() {
     for silence in [60, 400] {
@@ -638,7 +639,7 @@ fn a_machine_that_a_failure_has_left_off_is_not_switched_on() {
         node.interfaces.rescue = "agent".into();
     });
     world.bmc = Ok(PowerReading::On);
-    // It switches the machine off, and does not take the medium.
+    // The BMC accepts the power-off, and declines the medium.
     world.takes = [Ok(()), Err(declined())].into();
     assert_eq!(
         world.verb(Verb::Rescue, json!({})),

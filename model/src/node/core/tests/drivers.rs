@@ -1,4 +1,4 @@
-//! What interfaces and keys of `driver_info` change about the work.
+//! How the node's interfaces and the keys of `driver_info` affect the work.
 
 use super::asked::deploy;
 use super::deployment::object;
@@ -40,7 +40,8 @@ fn the_operator_decides_which_boot_devices_last() {
 fn the_disk_must_replace_a_lasting_device_of_the_ramdisk() {
     for (word, is_active) in [("Always", false), ("Default", true)] {
         let mut world = with_info(json!({"force_persistent_boot_device": word}));
-        // The disk is the seventh command, and is then tried for one boot.
+        // The seventh command sets the disk as boot device, and the eighth retries that for one
+        // boot only.
         world.takes.extend(vec![Ok(()); 6]);
         world.takes.extend([Err(declined()), Err(declined())]);
         world.verb(Verb::Deploy, json!({})).unwrap();

@@ -1,10 +1,12 @@
-//! Fencing: what is announced, in which session it leaves, and what a new holder ends first.
+//! Fencing: which command is announced, in which BMC session it is sent, and which session a new
+//! holder ends first.
 
 use super::*;
 use crate::command::NodeChange;
 use crate::node::intent::BmcWrite;
 
-/// A world whose owner vanished after its power command had left; the core is its successor.
+/// Returns a world whose owner has failed after sending a power command. The core is that of the
+/// next owner.
 fn orphaned(request: PowerRequest) -> World {
     let mut world = World::new(|_| {});
     world.obeys = false;
@@ -28,7 +30,8 @@ fn the_entry_that_opens_a_power_intent_names_session_and_command() {
         accepted: false,
     };
     assert_eq!(intent.write, Some(write));
-    // The conductors' entries, the node's, and one for the intent: the announcement cost none of its own.
+    // Two entries for the conductors, one for the node, and one for the intent: the announcement
+    // needed no entry of its own.
     assert_eq!(world.index, 4);
     assert_eq!(world.reads, 1, "the read before the entry serves the work");
 }
@@ -177,8 +180,8 @@ fn nothing_is_announced_by_a_stranger_or_before_the_fence() {
 
 #[test]
 fn an_interrupted_reboot_goes_on_where_the_last_announcement_left_it() {
-    /// The announced write that was left behind, whether the BMC's yes was noted, what the successor finds, what it
-    /// sends, and whether it gives up.
+    /// The announced command, whether its acceptance was stored, the power state that the next
+    /// owner reads, the commands that it sends, and whether the reboot fails.
     type Row = (BmcCommand, bool, PowerReading, &'static [BmcCommand], bool);
     const ROWS: [Row; 8] = [
         (OFF, false, PowerReading::On, &[OFF, ON], false),
@@ -217,7 +220,8 @@ fn an_interrupted_reboot_goes_on_where_the_last_announcement_left_it() {
     }
 }
 
-/// A machine that is off may be in the middle of a restart that the former holder had begun.
+/// A machine that reads as off may be in the middle of a restart that the previous holder has
+/// begun.
 #[test]
 fn a_restart_that_was_under_way_does_not_pass_for_off() {
     for comes_back in [true, false] {

@@ -8,7 +8,7 @@ use serde_json::json;
 
 const OTHER: NodeId = NodeId(Uuid::from_u128(7));
 
-/// A node with a parent, and one with a child.
+/// Returns two worlds: in one the node has a parent, in the other a child.
 fn families() -> [World; 2] {
     [true, false].map(|is_child| {
         let mut world = machine();
@@ -22,7 +22,7 @@ fn families() -> [World; 2] {
     })
 }
 
-/// Whether the conductor of the relative gets its lock.
+/// Tries to lock the related node. Returns whether the cluster grants the lock.
 fn locks_other(world: &mut World, kind: IntentKind, mut changes: Vec<NodeChange>) -> bool {
     changes.push(
         world
@@ -49,7 +49,7 @@ fn switches_other(world: &mut World, caller: Option<Caller>) -> bool {
     locks_other(world, kind, Vec::new())
 }
 
-/// The relative is in the first of these clean steps.
+/// Puts the related node into the first of these clean steps.
 fn cleans_other(world: &mut World, steps: Vec<serde_json::Value>) {
     let (verb, mut progress) = (Verb::Clean, Progress::of(world.record(), Flow::Clean));
     progress

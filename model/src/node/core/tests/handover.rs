@@ -1,4 +1,4 @@
-//! Handing a node over while its conductor lives, and requests that are asked again.
+//! Handover of a node while its conductor is alive, and retried requests.
 
 use super::*;
 use crate::command::NodeChange;
@@ -35,7 +35,8 @@ fn a_holder_that_owns_the_node_no_longer_finishes_its_work_and_begins_nothing() 
     assert_eq!(world.reads, reads, "the schedule is the new owner's");
 }
 
-/// The simulation's seed 100402: a paused conductor got a new session and did not read the machine for ten minutes.
+/// Found by the simulation with seed 100402: a paused conductor got a new session and did not read
+/// the machine for ten minutes.
 #[test]
 fn an_owner_that_lost_its_node_for_a_moment_goes_on_reading() {
     let mut world = World::new(|_| {});
@@ -93,7 +94,8 @@ fn a_request_that_is_asked_again_is_answered_and_not_done_again() {
     assert!(world.answers.iter().all(accepted), "{:?}", world.answers);
     assert_eq!(world.answers.len(), 3);
 
-    // As many others may come in between as may wait, and a pause makes room.
+    // The record keeps as many request ids as the queue holds requests, and drops them after an
+    // idle period.
     let most = crate::node::record::REQUESTS_REMEMBERED;
     for asker in 10..9 + most as u64 {
         world.power(asker, PowerRequest::On);
@@ -109,7 +111,7 @@ fn a_request_that_is_asked_again_is_answered_and_not_done_again() {
     assert_eq!(world.record().requests.len(), 1);
 }
 
-/// What the log tells operators who look for a lock.
+/// Checks the log events with which operators trace a lock.
 #[test]
 fn the_log_tells_what_becomes_of_the_lock_and_how_the_node_moves() {
     let mut world = World::new(|node| node.provision_state = ProvisionState::Manageable);

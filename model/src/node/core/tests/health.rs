@@ -1,4 +1,4 @@
-//! Health, sensors, and since when a node has its trouble.
+//! Health, sensors, and the onset times of a node's problems.
 
 use super::*;
 use crate::machine::{
@@ -10,10 +10,10 @@ use crate::node::sensors::{HISTORY_MAX, SENSORS_MAX, SOURCES_MAX};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// What the BMC says of its hardware.
+/// The scripted health, sensors and event log of the BMC.
 #[derive(Default)]
 pub(super) struct Hardware {
-    /// With the power state.
+    /// The health that comes with each power state read.
     pub(super) health: Option<Health>,
     pub(super) fan: Option<Health>,
     has_no_end: bool,
@@ -182,7 +182,7 @@ fn sensors_wait_for_work() {
 
 #[test]
 fn sensors_that_cannot_be_read_leave_the_node_alone() {
-    // A refused login is tried again only after one that worked.
+    // A refused login is retried only after a successful power state read.
     for (error, calls_max) in [(dead().unwrap_err(), 121), (wrong_password(), 11)] {
         let mut world = world();
         world.knobs.sensor_interval = Some(MINUTE / 6);
@@ -247,7 +247,7 @@ fn a_new_critical_entry_is_told_once_and_needs_attention_for_a_day() {
     world.hardware.logs("another year", Some(WallMs(1 << 40)));
     world.advance(MINUTE * 30);
     assert_eq!(world.index, written);
-    // It happens while no conductor reads the log.
+    // The entry is logged while no conductor reads the log.
     world.hardware.logs("DIMM", Some(WallMs(world.now.0)));
     for wanted in [Some("DIMM"), Some("DIMM"), None, None] {
         world.rebuild();

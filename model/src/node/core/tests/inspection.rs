@@ -1,4 +1,4 @@
-//! Inspection over Redfish, questions of users, chores, and refused logins that any of them meets.
+//! Inspection, users' queries and single commands, and refused logins during any of them.
 
 use super::*;
 use crate::machine::BootMode;
@@ -89,7 +89,7 @@ fn an_inspection_leaves_properties_ports_and_an_inventory() {
     assert_eq!(kept["inventory"]["cpu"]["count"], 32);
     assert!(kept.contains_key("plugin_data"));
 
-    // Again: nothing is made twice, and a second mode does not replace what was said.
+    // A second inspection duplicates neither the ports nor the capabilities.
     world.inspect();
     assert_eq!(world.addresses().len(), 2);
     assert_eq!(
@@ -192,7 +192,8 @@ fn a_chore_is_announced_carried_out_and_answered() {
     assert_eq!(world.acted, std::slice::from_ref(&unsubscribe));
     assert_eq!(world.record().intent, None);
 
-    // What the BMC declines is the caller's mistake; later it is in `last_error`.
+    // A declined command counts as the caller's mistake. If the caller does not wait, the error is
+    // in `last_error`.
     let declined = ReadError::Bmc(BmcError::Declined {
         bmc: "192.0.2.1:443".into(),
         operation: "delete subscription",
@@ -210,7 +211,7 @@ fn a_chore_is_announced_carried_out_and_answered() {
     assert_eq!(world.answers.last(), Some(&(3, Ok(NodeAnswer::Accepted))));
     assert!(world.last_error().contains("Failed to eject virtual media"));
 
-    // Only the interface that offers it does it.
+    // A command is refused unless the node has the interface that offers it.
     world.request(
         4,
         NodeRequest::Command(BmcCommand::SendRaw("0x00 0x01".into())),

@@ -1,4 +1,4 @@
-//! Jobs of the BMC: sent once, never interrupted, and done only when the machine shows it.
+//! BMC jobs are sent once, never interrupted, and complete only when their result is visible.
 
 use super::deployment::object;
 use super::*;
@@ -47,7 +47,7 @@ impl World {
         self.advance(MINUTE);
     }
 
-    /// Time passes, with a takeover before and in it.
+    /// Advances the clock by six minutes, with a takeover at the start and one in the middle.
     fn changes_hands(&mut self) {
         for _ in 0..2 {
             self.rebuild();

@@ -1,4 +1,5 @@
-//! What the deploy agent says of its steps decides when they run, and whether they may be interrupted.
+//! The deploy agent's description of its steps decides when they run, and whether they can be
+//! aborted.
 
 use super::deployment::STEP;
 use super::*;
@@ -12,7 +13,7 @@ fn offer(step: &str, priority: u32, more: Value) -> Value {
     offer
 }
 
-/// A machine that is under way to its agent.
+/// Returns a node that has started the work of `verb`, and waits for its agent.
 fn asked(verb: Verb, from: ProvisionState, arguments: Value, offers: Vec<Value>) -> World {
     let mut world = World::deployable(|node| node.provision_state = from);
     world.agent.offers = offers;
@@ -27,10 +28,10 @@ fn a_deployment_has_the_steps_that_the_agent_wants_to_do() {
         vec![
             offer("check_age", 90, json!({})),
             offer("inject_files", 70, json!({})),
-            // It has the priority of a step after the agent's end.
+            // By its priority, this step would run after the agent is shut down.
             offer("say_goodbye", 5, json!({})),
             offer("burn_in", 0, json!({})),
-            // The node has no RAID interface that the agent serves.
+            // The node's RAID interface is not `agent`, so this step does not run.
             json!({"interface": "raid", "step": "apply_configuration", "priority": 95}),
         ]
     };
@@ -96,7 +97,7 @@ fn an_abort_waits_for_a_step_that_must_not_be_interrupted() {
         world.last_error()
     );
 
-    // One that may be interrupted, and one that has not begun, end at once.
+    // An abortable step, and a step that has not begun, are aborted at once.
     for (step, has_agent) in [("erase_devices", true), ("update_firmware", false)] {
         let mut world = clean(step);
         if has_agent {

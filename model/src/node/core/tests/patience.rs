@@ -1,4 +1,4 @@
-//! A BMC that says "not now", is slow or silent for a moment ends no work.
+//! Work survives a BMC that is briefly busy, slow or unresponsive.
 
 use super::*;
 use crate::machine::{BootDevice, BootMode, BootOrder};
@@ -20,7 +20,7 @@ fn silent() -> ReadError {
     dead().map(drop).expect_err("dead")
 }
 
-/// As the sync pool answers for a BMC that it leaves alone for a while.
+/// Returns the error of the sync pool while its circuit breaker is open.
 fn barred() -> ReadError {
     let ReadError::Bmc(last) = silent() else {
         panic!("it is the BMC's")
@@ -102,7 +102,7 @@ fn a_bmc_that_stays_busy_fails_the_request_in_its_time_and_with_its_words() {
     assert!(world.acted.len() < 60, "it is not hammered");
 }
 
-/// A restart that may have happened must not be repeated, so the machine is looked at.
+/// A reset that may have been executed must not be repeated, so the power state is read instead.
 #[test]
 fn after_a_reset_without_an_answer_the_machine_is_looked_at() {
     for found in [PowerReading::Off, PowerReading::On] {
@@ -121,7 +121,7 @@ fn after_a_reset_without_an_answer_the_machine_is_looked_at() {
         }
         assert_eq!(world.machine(), Ok(PowerReading::On));
     }
-    // A BMC that says "not now" has not carried it out.
+    // A BMC that responds with busy has not executed the command, so it can be retried.
     let mut world = World::new(|node| node.disable_power_off = true);
     world.takes.extend([Err(busy()), Err(busy())]);
     world.power(1, PowerRequest::Reboot);
@@ -150,9 +150,11 @@ fn a_machine_is_enrolled_though_its_bmc_is_busy_for_a_moment() {
     }
 }
 
-// --- Flows ----------------------------------------------------------------------------------------
+// ---
+// Flows ----------------------------------------------------------------------------------------
 
-/// A deployment until its image is written, with the BMC away for some minutes at this time.
+/// Runs a deployment during which the BMC fails with `error` for four minutes, starting after
+/// `away_at` milliseconds.
 fn deployed(away_at: u64, says: &ReadError) -> World {
     let mut world = World::deployable(|_| {});
     let began = world.verb(Verb::Deploy, json!({}));
@@ -198,7 +200,7 @@ fn a_flow_says_how_long_it_waits_for_its_bmc_and_fails_then_with_its_words() {
     assert!(error.contains("did not respond"), "{error}");
 }
 
-/// The old disk would be booted instead, and nobody would know.
+/// Otherwise the machine would boot from its old disk unnoticed.
 #[test]
 fn a_machine_that_cannot_be_told_what_to_boot_is_not_started() {
     let mut world = World::deployable(|_| {});

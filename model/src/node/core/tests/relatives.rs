@@ -35,7 +35,7 @@ fn a_child_is_on_after_its_parent_and_a_parent_off_after_its_children() {
     world.advance(Duration::from_secs(2));
     assert_eq!(world.switched[0].1, PowerRequest::Off);
     assert_eq!(world.acted, vec![OFF]);
-    // Softly and for a restart it goes alone, as in Ironic; and what is off already needs nobody.
+    // A soft power-off or a reboot of the parent does not switch the children, as in Ironic.
     for request in [PowerRequest::SoftOff, PowerRequest::Reboot] {
         let mut world = World::new(|_| {});
         world.has_children = true;
@@ -45,7 +45,7 @@ fn a_child_is_on_after_its_parent_and_a_parent_off_after_its_children() {
     }
 }
 
-/// A child that was switched on, and its parent as it is now.
+/// Returns a child that is on, after these changes to its parent.
 fn child_on(parent: Vec<NodeChange>) -> World {
     let mut world = child();
     world.power(2, PowerRequest::On);
@@ -118,7 +118,8 @@ fn a_child_whose_parent_is_off_or_in_maintenance_is_only_observed() {
         assert_eq!((world.acted.len(), world.switched.len()), (0, 0));
         assert_eq!(world.core.freshness(world.context()).0, Watch::Nobody);
 
-        // The record kept what a user asked for, and that holds again once the parent gives power.
+        // The record has kept the requested state, which is enforced again once the parent supplies
+        // power.
         world.bmc = Ok(PowerReading::Off);
         change_parent(
             &mut world,
@@ -163,7 +164,8 @@ fn a_parent_in_maintenance_is_not_switched_on_for_its_child() {
     world.advance(Duration::from_secs(5));
     assert_eq!((world.acted.len(), world.switched.len()), (0, 0));
 
-    // The parent's owner decides, whatever the child's owner knows of it.
+    // The parent's owner checks the request too, in case the child's owner has outdated
+    // information.
     let mut parent = World::new(|node| node.power_state = Some(PowerState::Off));
     parent.bmc = Ok(PowerReading::Off);
     let maintenance = NodeEdit::Maintenance {
@@ -182,7 +184,7 @@ fn a_parent_in_maintenance_is_not_switched_on_for_its_child() {
     parent.advance(Duration::from_secs(5));
     assert_eq!(parent.acted, vec![ON], "by a request for itself");
 
-    // One that is on in its maintenance gives power, and is left alone.
+    // A parent that is on and in maintenance supplies power, so it gets no request.
     let mut world = child();
     change_parent(&mut world, vec![parent_is(PowerState::On), maintained()]);
     world.power(2, PowerRequest::On);
@@ -202,7 +204,7 @@ fn a_relative_that_can_not_be_switched_fails_the_request_and_nothing_is_sent() {
     );
     assert_eq!((world.acted.len(), world.record().is_locked()), (0, false));
 
-    // One that never answers ends with the limit, and its late answer is dropped.
+    // If the parent never responds, the work fails at its time limit.
     world.relatives = None;
     world.power(3, PowerRequest::On);
     world.advance(Duration::from_secs(120));

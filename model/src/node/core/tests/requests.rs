@@ -3,7 +3,8 @@
 use super::*;
 
 type Edit = fn(&mut NodeRecord);
-/// Driver, `disable_power_off`, what is asked for, what the machine is, what is sent.
+/// The driver, `disable_power_off`, the request, the machine's power state, and the expected
+/// commands.
 type Row = (
     Edit,
     bool,
@@ -149,7 +150,7 @@ fn a_flag_that_is_set_while_a_request_waits_refuses_it_and_leaves_no_target() {
     assert_eq!(asker, 2);
     assert!(matches!(answer, Err(NodeError::Refused(refused)) if refused.status == 409));
     assert_eq!(world.record().target_power_state, None);
-    // Sync goes on (Ironic leaves the target, and never looks at the node again).
+    // Power sync continues. Ironic would keep the target state, and never read the node again.
     let reads = world.reads;
     world.interval();
     assert!(world.reads > reads);
@@ -225,7 +226,7 @@ fn a_read_that_fails_for_as_long_as_the_request_may_take_fails_it() {
 #[test]
 fn a_read_from_before_a_users_action_says_nothing_after_it() {
     let mut world = World::new(|_| {});
-    // A read just made serves the request, so the next one, which is under way, serves nobody.
+    // The request reuses the fresh reading, so nothing waits for the next read, which is in flight.
     world.advance(Duration::from_millis(1050));
     assert_eq!(world.reads, 1);
     world.takes_its_time = true;
@@ -244,7 +245,7 @@ fn a_read_from_before_a_users_action_says_nothing_after_it() {
     world.read_is(old, Ok(PowerReading::On));
     world.advance(Duration::from_millis(100));
     assert_eq!((world.index, world.acted.len()), (index, 1));
-    // Nor does it stand for the read that the next request begins with.
+    // The late response does not replace the initial read of the next request either.
     world.power(2, PowerRequest::On);
     world.advance(Duration::from_secs(2));
     assert_eq!(world.acted, vec![OFF, ON]);

@@ -13,7 +13,7 @@ fn maintenance(on: bool) -> NodeEdit {
     NodeEdit::Maintenance { on, reason: None }
 }
 
-/// A node in power fault, whose BMC is silent.
+/// Returns a node with a power fault, whose BMC does not respond.
 fn faulted() -> World {
     let mut world = World::new(|_| {});
     world.bmc = dead();
@@ -29,14 +29,14 @@ fn only_four_states_and_maintenance_are_passed_over() {
     use ProvisionState::{AdoptFailed, CleanWait, Enroll, WaitCallBack};
     for state in ProvisionState::ALL {
         if state.is_working() {
-            continue; // Locked, or failed at once for want of its work.
+            continue; // Such a node is locked, or fails at once because it has no intent.
         }
         let mut world = World::new(|node| node.provision_state = state);
         world.interval();
         let passed_over = matches!(state, WaitCallBack | CleanWait | Enroll | AdoptFailed);
         assert_eq!(world.reads == 0, passed_over, "{state}");
     }
-    // A child is read like everybody, and so is a machine without an instance.
+    // A child node is read like any other, and so is a machine without an instance.
     let parent = NodeId(Uuid::from_u128(7));
     let mut world = World::new(|_| {});
     let record = NodeRecord::new(parent, "ipmi".into(), WallMs(0));
@@ -163,7 +163,7 @@ fn recovery_leaves_the_error_to_the_next_sync_and_is_in_the_history() {
 fn one_blip_after_the_recovery_faults_nobody() {
     let mut world = faulted();
     world.bmc = Ok(PowerReading::On);
-    // Before a read that agrees could end the count.
+    // Stop right after the recovery, before a matching read could reset the failure count.
     for _ in 0..301 {
         if world.record().maintenance {
             world.advance(Duration::from_secs(1));
@@ -263,7 +263,7 @@ fn maintenance_that_an_operator_takes_over_is_never_left() {
         Some("I look at it")
     );
     assert_eq!(world.reads, reads);
-    // And its end begins a count of its own.
+    // The end of the maintenance resets the failure count.
     world.bmc = dead();
     world.edit(maintenance(false));
     world.interval();
@@ -278,7 +278,7 @@ fn maintenance_that_begins_between_two_reads_keeps_hands_off() {
         world.act(vec![update.clone()])
     }];
     for begin in begins {
-        // After the first of the two reads.
+        // The change comes after the first of the two reads.
         let mut world = World::new(|_| {});
         world.bmc = Ok(PowerReading::Off);
         world.advance(Duration::from_millis(1100));
@@ -288,7 +288,7 @@ fn maintenance_that_begins_between_two_reads_keeps_hands_off() {
         assert_eq!((world.acted.len(), world.failures()), (0, 0));
         assert_eq!(world.record().power_state, Some(PowerState::On));
 
-        // While either of them is under way, whatever its answer.
+        // The change comes while either read is in flight, whatever its result.
         for (under_way, answer) in [
             (1, Ok(PowerReading::Off)),
             (1, dead()),

@@ -1,4 +1,4 @@
-//! When another conductor is asked to try the BMC, and what follows from its answer.
+//! When another conductor probes the BMC, and what follows from the result.
 
 use super::*;
 use crate::node::detour::Detour;

@@ -1,4 +1,4 @@
-//! Flows of steps at their owner: order, holds, aborts, failures, takeovers.
+//! Flows of steps in the core: order, holds, aborts, failures and takeovers.
 
 use super::*;
 use crate::apply::leave_backup;
@@ -123,7 +123,7 @@ fn steps_that_were_broken_off_never_run_again() {
     assert_eq!(world.state(), ProvisionState::Available);
     assert_eq!(world.record().power_state, Some(PowerState::Off));
 
-    // The same node in a backup, from which a new cluster is made.
+    // The same node in a backup, from which a new cluster is restored.
     let mut node = cleaning().record().clone();
     leave_backup(&mut node);
     assert_eq!(node.provision_state, ProvisionState::CleanFailed);
@@ -348,7 +348,7 @@ fn more_than_the_limit_is_refused_in_the_log_itself() {
     assert_eq!(world.record().intent, None);
 }
 
-/// A step that cannot be aborted ends first, and nothing follows it.
+/// A step that cannot be aborted runs to its end, and no further step starts.
 #[test]
 fn an_abort_that_had_to_wait_stops_the_flow_after_the_step() {
     for (verb, from, key, flow, end) in [

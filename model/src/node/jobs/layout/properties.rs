@@ -1,4 +1,5 @@
-//! Generated controllers and layouts: no job touches a disk or a volume that the step did not allow.
+//! Property tests with generated controllers and layouts: no job touches a disk or a volume that
+//! the step did not allow.
 
 use super::{LEVELS, wanted};
 use crate::ids::{NodeId, WallMs};
@@ -34,7 +35,8 @@ fn controller(number: usize, drives: Vec<Drive>) -> Controller {
     }
 }
 
-/// With disks that are unfit, and volumes of which some do not name their disks.
+/// Generates a controller with some unusable disks, and with volumes that do not always list their
+/// disks.
 fn any_controller(number: usize) -> impl Strategy<Value = Controller> {
     let media = select(vec!["HDD", "HDD", "HDD", "SSD"]);
     let drives = vec((1..4_u64, media, prop::bool::weighted(0.1)), 3..10);
@@ -95,7 +97,8 @@ fn plan(disks: &[Value], deletes: bool, controllers: &[Controller]) -> Result<Ve
     wanted(&node, &step)?.jobs(controllers)
 }
 
-/// Redfish's name of a level, and how many of `count` disks hold data, if it can have so many.
+/// Returns Redfish's name of a RAID level, and how many of `count` disks hold data if the level
+/// allows that count.
 fn geometry(level: &str, count: u64) -> (&'static str, Option<u64>) {
     let is_even = count.is_multiple_of(2);
     match level {
@@ -110,7 +113,8 @@ fn geometry(level: &str, count: u64) -> (&'static str, Option<u64>) {
     }
 }
 
-/// The volume is what `disk` describes, on disks that are free for it. Returns their capacity.
+/// Asserts that the volume matches `disk` and is on free disks. Returns the capacity of those
+/// disks.
 fn check_volume(new: &NewVolume, disk: &Value, deletes: bool, controller: &Controller) -> u64 {
     let on = controller.drives.iter();
     let on: Vec<&Drive> = on.filter(|one| new.drives.contains(&one.path)).collect();
@@ -161,7 +165,7 @@ proptest! {
             prop_assert!(is_deleted, "{:?}", job);
         }
 
-        // By the index of the logical disk: the volume, and the bytes that its disks have left.
+        // For each logical disk, by index: its volume, and the free bytes on its physical disks.
         let mut made: BTreeMap<usize, (&NewVolume, u64)> = BTreeMap::new();
         for job in &jobs[old.len()..] {
             let Job::CreateVolume(new) = job else { panic!("{job:?}") };

@@ -1,4 +1,4 @@
-//! Asking: questions of the work, polls of the power state, and what becomes of each answer.
+//! Makes the calls of a piece of work, polls the power state, and handles the responses.
 
 use super::{Doing, Hands, RETRY_AFTER, Turn, Work};
 use crate::env::Mono;
@@ -9,30 +9,35 @@ use crate::node::power::PowerState;
 use crate::node::work::{Step, StepAnswer};
 use std::time::Duration;
 
-/// While waiting for a power state, the first poll comes this soon.
+/// The delay before the first poll while waiting for a power state.
 pub(super) const POLL_FIRST: Duration = Duration::from_millis(20);
 
 /// The longest time between two polls of the power state.
 const POLL_MAX: Duration = Duration::from_secs(2);
 
-/// The longest time between two other questions: a table of settings is a large thing to read.
+/// The longest time between two polls of anything else: a table of BIOS settings is expensive to
+/// read.
 const ASK_MAX: Duration = Duration::from_secs(10);
 
-/// The least time between two attempts to connect a machine. Each is several requests to a service that all machines share.
+/// The shortest time between two attempts to connect a machine to its networks. Each attempt makes
+/// several requests to a service that all machines share.
 const CONNECT_AGAIN: Duration = Duration::from_secs(2);
 
-/// The least time between two looks at a job. Jobs take minutes, and keep their BMC busy.
+/// The shortest time between two polls of a BMC job. Jobs take minutes, and keep their BMC busy.
 const JOB_AGAIN: Duration = Duration::from_secs(1);
 
-/// How long to wait until the next poll, when one that took `took` (the wait for its turn included) came back `waited`
-/// after the command. An eightieth of the wait: an edge is seen at most 40 ms late if the machine took three seconds, and a
-/// minute costs at most 370 polls. Twice the answer's own time: a slow BMC spends no more than a third of its time on polls, and
-/// ten thousand machines that are switched at once are polled as often as there is room for.
+/// Returns the delay before the next power state poll. `waited` is the time since the command, and
+/// `took` is the duration of the last poll, including its time in the queue.
+///
+/// The delay is at least 1/80 of `waited`: if the machine takes three seconds, the change is seen
+/// at most 40 ms late, and one minute costs at most 370 polls. It is also at least twice `took`: a
+/// slow BMC spends at most a third of its time on polls, and ten thousand machines that are
+/// switched at once are polled as often as capacity allows.
 fn poll_again(waited: Duration, took: Duration) -> Duration {
     (waited / 80).max(took * 2).clamp(POLL_FIRST, POLL_MAX)
 }
 
-/// A question that may be asked more than once.
+/// The timing of a call that may be repeated until a deadline.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Poll {
     since: Mono,
@@ -80,7 +85,7 @@ impl Poll {
         self.limit
     }
 
-    /// The same question after a pause, with all its time.
+    /// Restarts the poll after `pause`, with its full time limit.
     fn anew(self, now: Mono, pause: Duration) -> Self {
         Self {
             until: now + pause + self.limit,
@@ -92,7 +97,7 @@ impl Poll {
         matches!(self.next, PollNext::Asked(..))
     }
 
-    /// How long the last answer took.
+    /// Returns how long the last call has taken.
     fn took(self, now: Mono) -> Duration {
         match self.next {
             PollNext::Asked(_, at) => now.since(at),
@@ -102,7 +107,7 @@ impl Poll {
 }
 
 impl Work {
-    /// Whether it waits for the machine to be connected.
+    /// Whether the work waits for the machine to be connected to its networks and volumes.
     pub(in crate::node) const fn connects(&self) -> bool {
         matches!(
             self.doing,
@@ -113,7 +118,8 @@ impl Work {
         )
     }
 
-    /// Asks a question for the first time. A reading that was just made serves as well, and so does one that is under way.
+    /// Makes the first attempt of the current call. A power state read reuses a fresh reading, or a
+    /// read in flight, if there is one.
     pub(super) fn ask_first(&mut self, hands: &mut Hands<'_>) -> Turn {
         let now = hands.now();
         if let Doing::Asking {
@@ -145,7 +151,7 @@ impl Work {
         Turn::Wait
     }
 
-    /// The machine answered what this work has asked or told it.
+    /// Handles the response to a call or a command of this work.
     pub(super) fn answered(
         &mut self,
         result: Result<Answer, ReadError>,
@@ -200,7 +206,7 @@ impl Work {
         }
     }
 
-    /// A poll for a power state was answered, or was not.
+    /// Handles the result of a power state poll.
     fn polled(&mut self, result: Result<Answer, ReadError>, hands: &mut Hands<'_>) -> Turn {
         let now = hands.now();
         let Doing::Awaiting { state, poll } = &self.doing else {
@@ -212,12 +218,14 @@ impl Work {
             Ok(Answer::Power(read)) if PowerState::from_reading(read.power) == Some(state) => {
                 return self.advance(hands);
             }
-            // A BMC may stumble while its machine changes state; only what cannot heal ends the wait.
+            // A BMC may fail briefly while its machine changes state, so only an error that needs
+            // an operator ends the wait.
             Err(error) if needs_operator(&error) => {
                 return self.fail(&error.to_string(), false, hands);
             }
             Err(error) if error.may_pass() => {
-                // The machine is not to blame for the silence of its BMC.
+                // Extend the deadline: the machine may have switched while its BMC does not
+                // respond.
                 self.bear(&error, hands);
                 if let Some(trouble) = &self.trouble {
                     let last = poll.since + poll.limit + trouble.patience();
@@ -226,7 +234,8 @@ impl Work {
             }
             Ok(_) => {
                 if let Some(trouble) = self.trouble.take() {
-                    // Nobody saw it meanwhile, so it has its time again, but not for ever.
+                    // The machine could not be observed meanwhile, so restart its timeout, up to an
+                    // overall limit.
                     let last = poll.since + poll.limit + trouble.patience();
                     poll.until = last.min(now + poll.limit);
                 }
@@ -240,7 +249,7 @@ impl Work {
 
     fn heard(&mut self, answer: Answer, hands: &mut Hands<'_>) -> Turn {
         if let (Answer::Running(what), Doing::Asking { poll, .. }) = (&answer, &mut self.doing) {
-            // Whoever is at it answers, so only its silence is limited.
+            // The operation is still running. The timeout only limits the time without a response.
             poll.until = hands.now() + poll.limit;
             return self.ask_again(what.clone(), hands);
         }
@@ -248,7 +257,7 @@ impl Work {
             return Turn::Wait;
         };
         if self.connects() {
-            // It tells nothing of the machine.
+            // The response has no data for the `WorkKind` to evaluate.
             self.trouble = None;
             return self.advance(hands);
         }
@@ -276,7 +285,8 @@ impl Work {
         }
     }
 
-    /// The machine is not there yet.
+    /// Schedules another attempt of the current call. `pending_reason` describes what has not
+    /// happened yet.
     fn ask_again(&mut self, wrong: Box<str>, hands: &Hands<'_>) -> Turn {
         let now = hands.now();
         let least = if self.connects() {

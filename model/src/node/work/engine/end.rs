@@ -1,4 +1,5 @@
-//! The end of a piece of work: the entry that releases the lock, with its result or with what is said of its failure.
+//! Ends a piece of work: builds the Raft entry that releases the lock and stores the result or the
+//! error.
 
 use super::{Doing, Hands, Turn, Work};
 use crate::command::NodeChange;
@@ -13,7 +14,7 @@ use crate::node::power::{PowerCause, PowerState};
 use crate::node::work::Step;
 
 impl Work {
-    /// The entry that releases the lock and records the result.
+    /// Proposes `changes` in the entry that releases the lock.
     pub(super) fn close(&mut self, mut changes: Vec<NodeChange>, hands: &Hands<'_>) -> Turn {
         changes.extend(hands.contact.fenced(hands.node));
         changes.push(NodeChange::CloseIntent(self.intent));
@@ -34,7 +35,8 @@ impl Work {
         Turn::Close(changes)
     }
 
-    /// The work gives up without a result. `reading`: the machine could not be read.
+    /// Fails the work with `Cause::Timeout`. `is_read_error` is set if a read of the machine has
+    /// failed.
     pub(super) fn fail(&mut self, error: &str, reading: bool, hands: &mut Hands<'_>) -> Turn {
         self.fail_by(Cause::Timeout, error, reading, hands)
     }
@@ -58,7 +60,8 @@ impl Work {
         let node = hands.node;
         if node.has_provision_lock() {
             let changes = end_early(node, cause, text, hands.context.environment());
-            // Power sync must not enforce the state from before the work, and it reads nothing in maintenance.
+            // Read the power state now: power sync must not enforce the state from before the work,
+            // and does not read a node in maintenance.
             if cleanup::may_have_switched(node) {
                 return self.look_back(changes, hands);
             }
@@ -66,7 +69,7 @@ impl Work {
         }
         let mut changes = Vec::new();
         if self.asker.is_some() {
-            // Whoever waits for the outcome needs no note of it.
+            // The waiting caller gets the error directly, so `last_error` is not set.
             self.outcome = Err(Refused::new(self.status, text).into());
         } else {
             changes.push(NodeChange::LastError(Some(text.into())));
@@ -77,7 +80,7 @@ impl Work {
         self.close(changes, hands)
     }
 
-    /// Reads how the machine was left.
+    /// Starts a last read of the power state, before `changes` end the work.
     fn look_back(&mut self, changes: Vec<NodeChange>, hands: &mut Hands<'_>) -> Turn {
         let ticket = hands.call(Call::ReadPower);
         let until = hands.now() + Step::ANSWER_LIMIT;
@@ -89,7 +92,8 @@ impl Work {
         Turn::Wait
     }
 
-    /// The work has failed, and the machine was left like this, as far as it could be read.
+    /// Ends failed work, and stores the power state from the last read, or an unknown state if that
+    /// read has failed.
     pub(super) fn part(
         &mut self,
         seen: Option<Answer>,

@@ -1,8 +1,9 @@
-//! Fencing: before anything is written, the BMC session that a former holder's command may still use is ended.
+//! Fencing: before any command is sent, ends the BMC session in which a command of a previous lock
+//! holder may still arrive.
 //!
-//! A conductor that was paused between its decision and the packet wakes up with a command in a session that no longer
-//! exists, and the BMC itself drops it. Where a BMC cannot or will not end the session, the new holder waits until
-//! the command's own time limit has passed.
+//! If a conductor was paused between its decision and sending the packet, its command then belongs
+//! to a session that no longer exists, and the BMC drops it. If the BMC cannot or refuses to end
+//! the session, the new holder waits until the time limit of the command has passed.
 
 use super::{Doing, Hands, Turn, Work};
 use crate::env::Mono;
@@ -11,20 +12,22 @@ use crate::machine::{BmcError, BmcSession, Call, ErrorClass};
 use crate::node::interface::{Note, ReadError};
 use std::time::Duration;
 
-/// On top of the command's own [limit](crate::machine::BmcCommand::limit), for what was on its way when the limit came, and for clocks that run apart.
+/// Added to the command's own [limit](crate::machine::BmcCommand::limit), to cover packets in
+/// flight at that moment and clock drift.
 const WAIT_OUT_MARGIN: Duration = Duration::from_secs(5);
 
-/// When a BMC did not answer the end of a session, how soon it is asked again.
+/// The delay before a failed attempt to end a BMC session is retried.
 const FENCE_AGAIN: Duration = Duration::from_secs(2);
 
-/// Where fencing stands.
+/// The state of fencing. At `deadline`, the previous holder's command has expired and fencing is
+/// complete in any case.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fencing {
-    /// The BMC was asked to end the session.
+    /// The call that ends the BMC session is in flight.
     Asked { ticket: Ticket, until: Mono },
-    /// It could not be asked, or did not do it; again at this time.
+    /// The call could not be made, or has failed. It is retried at `at`.
     Again { at: Mono, until: Mono },
-    /// It will not do it. Only time helps.
+    /// The BMC session cannot be ended, so the work waits for the deadline.
     Waiting { until: Mono },
 }
 
@@ -37,7 +40,7 @@ impl Fencing {
         }
     }
 
-    /// When it wants to be looked at.
+    /// Returns when the timer must fire next.
     pub(super) fn wake_at(self) -> Mono {
         match self {
             Self::Again { at, until } => at.min(until),
@@ -47,7 +50,8 @@ impl Fencing {
 }
 
 impl Work {
-    /// Ends the session of the former holder, and begins once that is done or enough time has passed.
+    /// Starts fencing. The work begins once the previous holder's BMC session has been ended, or
+    /// its command has expired.
     pub(super) fn fence_first(&mut self, hands: &mut Hands<'_>) -> Turn {
         let now = hands.now();
         let former = hands.node.unfenced.as_ref();
@@ -56,7 +60,7 @@ impl Work {
         self.fence(Fencing::Again { at: now, until }, hands)
     }
 
-    /// What time brings to fencing.
+    /// Advances fencing when the timer fires.
     pub(super) fn fence(&mut self, fencing: Fencing, hands: &mut Hands<'_>) -> Turn {
         let Some(former) = hands.node.unfenced.clone() else {
             return self.after_fence(hands);
@@ -121,7 +125,7 @@ impl Work {
         Turn::Wait
     }
 
-    /// The former holder can do nothing more.
+    /// Starts the work, now that the previous holder can no longer affect the machine.
     fn after_fence(&mut self, hands: &mut Hands<'_>) -> Turn {
         hands.contact.has_fenced(hands.node);
         self.start(hands)

@@ -1,6 +1,8 @@
-//! What all work has in common, from the fence to the entry that releases the lock.
+//! The state machine that runs every kind of work, from fencing to the entry that releases the
+//! lock.
 //!
-//! [`Work::go`] takes an event and says how the node core goes on ([`Turn`]). Nothing is sent before the log names it.
+//! [`Work::go`] takes an event and returns what the node core has to do next ([`Turn`]). A command
+//! is sent only after it has been announced, that is, committed to the Raft log.
 
 mod ask;
 mod end;
@@ -31,11 +33,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// After something had no room or no log, how long to rest before the next try.
+/// The delay before a retry after a queue was full or a proposal has failed.
 pub(in crate::node) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Whether steps wait because somebody works on the machine. The maintenance of a power fault is baton's own; the work itself shows
-/// whether the BMC responds again.
+/// Whether steps must pause because an operator has put the node into maintenance. Maintenance for
+/// a power fault does not count: baton sets it, and the work itself shows whether the BMC responds
+/// again.
 fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
     let state = node.provision_state;
     node.maintenance
@@ -45,11 +48,12 @@ fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
         && (state.is_working() || state.is_waiting())
 }
 
-/// How often a paused piece of work looks whether the maintenance is over.
+/// How often paused work checks whether the maintenance has ended.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// Whether another conductor could carry on with the node's open work and lose nothing. While a conductor drains, such
-/// work is handed over; what could only be failed or left in doubt is finished first.
+/// Whether another conductor could continue the node's running work without loss. A draining
+/// conductor hands such work over. It first finishes work that a takeover would fail or leave with
+/// an unknown result.
 #[must_use]
 pub fn can_be_handed_over(node: &NodeRecord) -> bool {
     let Some(intent) = &node.intent else {
@@ -64,42 +68,43 @@ pub fn can_be_handed_over(node: &NodeRecord) -> bool {
     is_certain && is_resumed
 }
 
-/// What happens to a piece of work.
+/// An input of the `Work` state machine.
 #[derive(Debug)]
 pub(in crate::node) enum WorkEvent {
-    /// Its intent is in the log, or was claimed.
+    /// The intent was committed, or was claimed from a previous holder.
     Begin,
-    /// Time has passed.
+    /// The timer may have expired.
     Wake,
-    /// The machine answered what this work had asked or told it.
+    /// The result of a call or a command of this work.
     Answer(Result<Answer, ReadError>),
-    /// The machines that share its power are where they were to be, or one is not.
+    /// The parent or child nodes have reached the requested power state, or one of them has failed.
     Relatives(Result<(), Box<str>>),
-    /// What it had noted is in the log.
+    /// The changes of `Transition::Save` were committed.
     Noted,
-    /// The deploy agent called, and this is new.
+    /// A heartbeat of the deploy agent has brought new data, which these changes store.
     Called(Vec<NodeChange>),
-    /// The deploy agent or the network service called. They do so when they have finished something.
+    /// The deploy agent or the network service has called baton, as they do when they have finished
+    /// something. The work should poll now.
     Nudged,
 }
 
-/// How the node core goes on.
+/// The result of handling a `WorkEvent`: the next action of the node core.
 #[derive(Debug)]
 pub(in crate::node) enum Turn {
-    /// The work waits for an answer, or for time to pass.
+    /// Wait for a response or for the timer.
     Wait,
-    /// The work goes on once this is in the log.
+    /// Propose these changes, and send `WorkEvent::Saved` once they are committed.
     Note(Vec<NodeChange>),
-    /// The work is over with the entry of these changes.
+    /// Propose these changes, which end the work and release the lock.
     Close(Vec<NodeChange>),
 }
 
-/// Where the work stands.
+/// The current state of a piece of work.
 #[derive(Clone, Debug)]
 enum Doing {
-    /// Ending the session that a former holder's command may still use.
+    /// Ending the BMC session that a command of a previous holder may still use.
     Fencing(Fencing),
-    /// Asking until the answer is the right one.
+    /// Repeating a call until the `WorkKind` accepts the response.
     Asking {
         call: Call,
         patient: bool,
@@ -108,39 +113,42 @@ enum Doing {
     },
     /// Polling for a power state.
     Awaiting { state: PowerState, poll: Poll },
-    /// The next command leaves at this time, once it is announced in a session that is open.
+    /// The next command is sent at `at`, once it has been announced for an open BMC session.
     Sending { at: Mono, errand: Errand },
-    /// Reading in order to have a session for a command.
+    /// Reading the power state in order to open a BMC session for a command.
     Warming { ticket: Ticket, errand: Errand },
-    /// A command is on its way.
+    /// A command is in flight.
     Sent { ticket: Ticket, errand: Errand },
-    /// The BMC took a command that must not be repeated, and that is being noted.
+    /// Saving that the BMC has accepted a command that must not be repeated.
     Accepted,
-    /// Waiting for the machines that share its power.
+    /// Waiting for the parent or child nodes to be switched.
     Relatives(Ticket),
-    /// Waiting for the call of the deploy agent, since and until then. `usual`: the longest that such machines took lately.
+    /// Waiting for the first heartbeat of the deploy agent. `usual` is the longest recent boot time
+    /// of similar machines.
     Expecting {
         since: Mono,
         until: Mono,
         usual: Option<Duration>,
     },
-    /// Letting time pass.
+    /// Sleeping until this time.
     Settling(Mono),
-    /// Waiting for the end of the maintenance; looked at again at this time.
+    /// Waiting for the end of the maintenance, which is checked again at this time.
     Paused(Mono),
-    /// These changes are on their way to the log, and decide what comes next; once more at this time.
+    /// The changes are proposed, and the updated record decides what comes next. A failed proposal
+    /// is retried at `at`.
     Noting { at: Mono, changes: Vec<NodeChange> },
-    /// Reading how the machine was left, before these changes end the work; not for longer than until then.
+    /// The work has failed. Reading the power state, at most until `deadline`, before `changes` end
+    /// the work.
     Parting {
         ticket: Ticket,
         until: Mono,
         changes: Vec<NodeChange>,
     },
-    /// The end is on its way to the log; once more at this time.
+    /// The last entry is proposed. A failed proposal is retried at `at`.
     Closing { at: Mono, changes: Vec<NodeChange> },
 }
 
-/// A piece of work.
+/// A running operation that holds the node's lock.
 #[derive(Clone, Debug)]
 pub(in crate::node) struct Work {
     pub(in crate::node) intent: IntentId,
@@ -149,20 +157,20 @@ pub(in crate::node) struct Work {
     steps: VecDeque<Step>,
     doing: Doing,
     deadline: Mono,
-    /// How often in a row it had to look for a session.
+    /// Consecutive attempts to open a BMC session for the current command.
     sessions: u8,
-    /// What keeps the present step from going on.
+    /// Set while the current action is retried after a transient error.
     trouble: Option<Trouble>,
-    /// The last answer to a question.
+    /// The last response to a call or to a job command.
     told: Option<Answer>,
-    /// The status of the answer if it fails.
+    /// The HTTP status for the caller if the work fails.
     status: u16,
-    /// Who waits for the end, and what is said then.
+    /// The caller that waits for the end of the work, and then gets `outcome`.
     pub(in crate::node) asker: Option<Asker>,
     pub(in crate::node) outcome: Result<NodeAnswer, NodeError>,
 }
 
-/// What the engine works with.
+/// The parts of the node core that the engine uses while it handles one event.
 pub(in crate::node) struct Hands<'a> {
     pub(in crate::node) node: &'a NodeRecord,
     pub(in crate::node) context: Context<'a>,
@@ -172,7 +180,7 @@ pub(in crate::node) struct Hands<'a> {
 }
 
 impl Hands<'_> {
-    /// What the kind of work decides on.
+    /// Returns the read-only inputs for the decisions of a `WorkKind`.
     fn view(&self, taken_over: bool) -> NodeView<'_> {
         NodeView {
             node: self.node,
@@ -195,7 +203,7 @@ impl Hands<'_> {
         self.contact.call(call, Priority::User, self.out)
     }
 
-    /// Whether anything may be done to the machine now.
+    /// Whether this conductor may still act on the machine. Logs an event if not.
     fn has_lease(&mut self) -> bool {
         let has = self.context.now < self.context.lease_until;
         if !has {
@@ -206,7 +214,8 @@ impl Hands<'_> {
 }
 
 impl Work {
-    /// Work for the record's open intent, which this conductor holds. `asker` waits for its end.
+    /// Creates the work for the record's open intent, which this conductor holds. `caller` waits
+    /// for the end of the work.
     pub(in crate::node) fn new(intent: IntentId, taken_over: bool, asker: Option<Asker>) -> Self {
         Self {
             intent,
@@ -224,7 +233,7 @@ impl Work {
         }
     }
 
-    /// Goes on with what has happened.
+    /// Handles one event.
     pub(in crate::node) fn go(&mut self, event: WorkEvent, hands: &mut Hands<'_>) -> Turn {
         match event {
             WorkEvent::Begin if hands.contact.must_fence(hands.node) => self.fence_first(hands),
@@ -251,13 +260,13 @@ impl Work {
         }
     }
 
-    /// Whether its outcome is decided, and only has to be stored.
+    /// Whether the outcome is decided and only has to be stored.
     pub(in crate::node) const fn is_ending(&self) -> bool {
         matches!(self.doing, Doing::Parting { .. } | Doing::Closing { .. })
     }
 
-    /// Whether another conductor can take it over at this moment: it only waits for the BMC, no command
-    /// is on its way, and nobody waits for its outcome.
+    /// Whether another conductor can take the work over right now: it only waits for the BMC, no
+    /// command is in flight, and no caller waits for the outcome.
     pub(in crate::node) const fn can_be_interrupted(&self) -> bool {
         let waits_for_bmc = match &self.doing {
             Doing::Asking { call, .. } => !matches!(call, Call::Agent(_)),
@@ -268,8 +277,8 @@ impl Work {
         waits_for_bmc && self.asker.is_none()
     }
 
-    /// Whether the first heartbeat of a deploy agent may redirect it now. While it restarts the
-    /// machine, that heartbeat comes from an agent that is about to be stopped.
+    /// Whether the work accepts the first heartbeat of a deploy agent now. While the work restarts
+    /// the machine, a heartbeat comes from an agent that is about to be stopped.
     pub(in crate::node) fn accepts_agent(&self, node: &NodeRecord) -> bool {
         match self.doing {
             Doing::Fencing(_) | Doing::Parting { .. } | Doing::Closing { .. } => false,
@@ -278,7 +287,7 @@ impl Work {
         }
     }
 
-    /// The question or command whose answer has this ticket is this work's.
+    /// Whether the work waits for the response with this ticket.
     pub(in crate::node) fn awaits(&self, ticket: Ticket) -> bool {
         match &self.doing {
             Doing::Fencing(Fencing::Asked { ticket: asked, .. })
@@ -298,25 +307,27 @@ impl Work {
         }
     }
 
-    /// What it had to note could not be stored; it is tried again at this time.
+    /// Schedules the retry of a failed proposal.
     pub(in crate::node) fn try_again_at(&mut self, later: Mono) {
         match &mut self.doing {
             Doing::Sending { at, .. } | Doing::Noting { at, .. } | Doing::Closing { at, .. } => {
                 *at = later
             }
-            // A note that is lost costs a later takeover some certainty, and nothing else.
+            // Do not retry: without this entry, a later takeover is only less certain whether the
+            // command was executed.
             Doing::Accepted => self.doing = Doing::Settling(later),
             _ => {}
         }
     }
 
-    /// What is said to whoever waited for the end, once that is in the log.
+    /// Returns the response for the waiting caller, if any, to be sent once the last entry is
+    /// committed.
     pub(in crate::node) fn answer(&self) -> Option<Effect> {
         let answer = self.outcome.clone();
         self.asker.map(|asker| Effect::Answer { asker, answer })
     }
 
-    /// What it waits for, for operators.
+    /// Describes what the work is waiting for, for operators.
     pub(in crate::node) fn waiting_for(&self, now: Mono) -> Box<str> {
         let what = self.waits_for();
         match &self.trouble {
@@ -366,9 +377,10 @@ impl Work {
         text.into()
     }
 
-    // --- Time -------------------------------------------------------------------------------------
+    // ---
+    // Time -------------------------------------------------------------------------------------
 
-    /// When it wants to be woken.
+    /// Returns when the timer must fire next.
     pub(in crate::node) fn wake_at(&self, now: Mono) -> Mono {
         let at = match &self.doing {
             Doing::Fencing(fencing) => fencing.wake_at(),
@@ -378,9 +390,9 @@ impl Work {
             | Doing::Settling(at)
             | Doing::Paused(at)
             | Doing::Noting { at, .. } => *at,
-            // It has failed: its deadline does not count any more.
+            // The work has already failed, so its overall deadline no longer applies.
             Doing::Parting { until, .. } => return (*until).max(now),
-            // It has ended, and has no deadline any more.
+            // The work has ended, so its overall deadline no longer applies.
             Doing::Closing { at, .. } => return (*at).max(now),
             Doing::Warming { .. } | Doing::Sent { .. } | Doing::Accepted | Doing::Relatives(_) => {
                 self.deadline
@@ -452,9 +464,11 @@ impl Work {
         }
     }
 
-    // --- Steps ------------------------------------------------------------------------------------
+    // ---
+    // Actions ----------------------------------------------------------------------------------
 
-    /// Begins what the record says: after the fence, and whenever a note has changed it.
+    /// Plans the next actions from the record. Called after fencing, and each time the work has
+    /// saved its progress.
     fn start(&mut self, hands: &mut Hands<'_>) -> Turn {
         let Some(intent) = &hands.node.intent else {
             return Turn::Wait;
@@ -481,12 +495,12 @@ impl Work {
         self.follow(next, hands)
     }
 
-    /// Somebody works on the machine, so no step begins.
+    /// Pauses the work during maintenance, or fails it if pausing is disabled.
     fn pause(&mut self, hands: &mut Hands<'_>) -> Turn {
         if !hands.context.knobs.pauses {
             return self.fail("the node was set to maintenance", false, hands);
         }
-        // Its time begins anew afterwards.
+        // Clearing `kind` makes `start` set a new deadline after the pause.
         self.kind = None;
         self.deadline = Mono(u64::MAX);
         self.doing = Doing::Paused(hands.now() + LOOK_EVERY);
@@ -512,7 +526,7 @@ impl Work {
         }
     }
 
-    /// Takes the next step.
+    /// Starts the next action, or calls `WorkKind::end` if none is left.
     fn advance(&mut self, hands: &mut Hands<'_>) -> Turn {
         let now = hands.now();
         self.trouble = None;
@@ -539,7 +553,8 @@ impl Work {
                 return self.ask_first(hands);
             }
             Some(branch @ Step::IfPower { .. }) => {
-                // It stays in front until the answer has chosen its steps.
+                // The branch stays at the front of the queue until the response selects its
+                // actions.
                 self.steps.push_front(branch);
                 self.steps.push_front(Step::ask(Call::ReadPower));
                 return self.advance(hands);
@@ -566,7 +581,8 @@ impl Work {
             }) => {
                 let ticket = hands.contact.ticket();
                 self.doing = Doing::Relatives(ticket);
-                // The same at whoever resumes this work, so that nobody is switched twice.
+                // A conductor that resumes this work derives the same request id, so no machine is
+                // switched twice.
                 let id = format!("req-{}-{}-{number}", hands.node.id, self.intent).into();
                 hands.out.push(Effect::SwitchRelatives {
                     ticket,
@@ -587,15 +603,17 @@ impl Work {
         Turn::Wait
     }
 
-    // --- The log ----------------------------------------------------------------------------------
+    // ---
+    // Proposals --------------------------------------------------------------------------------
 
-    /// What was to be noted is in the log.
+    /// Continues after the proposed changes were committed.
     fn noted(&mut self, hands: &mut Hands<'_>) -> Turn {
         match self.doing {
             Doing::Sending { .. } => self.send(hands),
             Doing::Accepted => self.advance(hands),
             Doing::Noting { .. } => {
-                // From here on it is this conductor's own work.
+                // The record now reflects this conductor's own progress, not that of a previous
+                // holder.
                 self.taken_over = false;
                 self.start(hands)
             }

@@ -1,29 +1,30 @@
-//! Patience with a BMC that is busy, slow or silent for a moment: the same is tried again, and operators read until when.
+//! Retries with backoff while a BMC is busy, slow or briefly unreachable. Operators can see how
+//! long the retries will continue.
 
 use super::{Hands, RETRY_AFTER, Work};
 use crate::env::Mono;
 use crate::node::interface::ReadError;
 use std::time::Duration;
 
-/// The longest pause between two tries. A BMC that restarts is away for minutes.
+/// The longest delay between two attempts. A BMC that restarts is unreachable for minutes.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// What the BMC says, or does not say, instead of doing what the present step needs.
+/// The period in which the current action is retried after transient errors, and the last error.
 #[derive(Clone, Debug)]
 pub(super) struct Trouble {
     since: Mono,
-    /// When the work fails with it.
+    /// When the retries end and the work fails with `error`.
     pub(super) until: Mono,
     pub(super) error: Box<str>,
 }
 
 impl Trouble {
-    /// How long it is waited for in all.
+    /// Returns the total length of the retry period.
     pub(super) fn patience(&self) -> Duration {
         self.until.since(self.since)
     }
 
-    /// For operators, after what is waited for.
+    /// Returns the suffix for `Work::waiting_for`, with the remaining time and the last error.
     pub(super) fn told(&self, now: Mono) -> String {
         let left = self.until.since(now).as_secs();
         format!(" (retried for {left} s more): {}", self.error)
@@ -31,8 +32,8 @@ impl Trouble {
 }
 
 impl Work {
-    /// The BMC has not done what the present step needs. How long to wait before the next try; `None` if it has been waited for long
-    /// enough.
+    /// Records a transient error of the current action. Returns the delay before the next attempt;
+    /// `None` if the retry period is over.
     pub(super) fn bear(&mut self, error: &ReadError, hands: &Hands<'_>) -> Option<Duration> {
         let now = hands.now();
         let patience = self.kind.as_ref().map_or(Duration::ZERO, |kind| {

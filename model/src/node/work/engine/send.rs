@@ -1,4 +1,5 @@
-//! Sending: a command leaves only in a session that the log names for it.
+//! Sends commands. A command is only sent in the BMC session that its announcement in the Raft log
+//! names.
 
 use super::{Doing, Hands, RETRY_AFTER, Turn, Work};
 use crate::command::NodeChange;
@@ -12,19 +13,21 @@ use crate::node::safety;
 use crate::node::work::{NotTaken, Remedy};
 use std::time::Duration;
 
-/// How often in a row one piece of work may look for another session when the one it wanted to use has ended. Once is common
-/// (a BMC that restarted), three times mean that something ends sessions as fast as we open them.
+/// The maximum number of consecutive attempts to open a BMC session for one command. One lost
+/// session is common (the BMC has restarted); three mean that something closes sessions as fast as
+/// baton opens them.
 const SESSIONS_MAX: u8 = 3;
 
-/// A command on its way to the BMC.
+/// A command that the BMC has not accepted yet.
 #[derive(Clone, Debug)]
 pub(super) struct Errand {
     pub(super) command: BmcCommand,
-    /// The work goes on if the BMC declines it.
+    /// Whether the work continues if the BMC declines the command.
     is_optional: bool,
-    /// How often the BMC did not take it.
+    /// The number of failed attempts.
     tries: u32,
-    /// It stands for one that the BMC does not keep, and is to be told again before each start.
+    /// Whether this one-time boot device replaces a persistent one that the BMC has declined. baton
+    /// then sets it again before each start.
     is_kept_by_us: bool,
 }
 
@@ -40,7 +43,8 @@ impl Errand {
 }
 
 impl Work {
-    /// Lets the next command leave: once it is safe, the lease holds, a session is open, and the log names both.
+    /// Sends the pending command once it passes the safety check, the lease is valid, a BMC session
+    /// is open, and the command and the session are in the Raft log.
     pub(super) fn send(&mut self, hands: &mut Hands<'_>) -> Turn {
         let Doing::Sending { errand, .. } = &self.doing else {
             return Turn::Wait;
@@ -63,13 +67,15 @@ impl Work {
             accepted: false,
         };
         let intent = hands.node.intent.as_ref();
-        // A BMC may give a new session the id of the one that was just ended; the log must say that it is ours.
+        // A BMC may reuse the id of the session that was just ended, so the log must also show that
+        // fencing is complete.
         let is_announced = hands.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
         if !is_announced {
             let mut changes: Vec<NodeChange> =
                 hands.contact.fenced(hands.node).into_iter().collect();
-            // The device of a ramdisk is not kept: it would be told again when the instance starts.
+            // Do not store the boot device of a ramdisk: it would be set again when the instance
+            // starts.
             if errand.is_kept_by_us
                 && Ramdisk::of(hands.node).is_none_or(|ramdisk| ramdisk.url.is_some())
                 && let Some(order) = write.command.boot_order()
@@ -100,7 +106,7 @@ impl Work {
         Turn::Wait
     }
 
-    /// Any read opens a session and tells which.
+    /// Reads the power state, which opens a BMC session and returns its id.
     fn find_session(&mut self, hands: &mut Hands<'_>) -> Turn {
         self.sessions = self.sessions.saturating_add(1);
         if self.sessions > SESSIONS_MAX {
@@ -115,13 +121,13 @@ impl Work {
         Turn::Wait
     }
 
-    /// The read that was to open a session was answered, or was not.
+    /// Handles the result of the read that was to open a BMC session.
     pub(super) fn warmed(&mut self, result: Result<(), ReadError>, hands: &mut Hands<'_>) -> Turn {
         let Err(error) = result else {
             self.send_later(Duration::ZERO, hands);
             return self.send(hands);
         };
-        // No session was closed.
+        // A failed read does not count as a closed session.
         self.sessions = self.sessions.saturating_sub(1);
         if matches!(error, ReadError::NoRoom(_)) {
             return self.send_later(RETRY_AFTER, hands);
@@ -133,7 +139,7 @@ impl Work {
         }
     }
 
-    /// The BMC took a command, or did not.
+    /// Handles the response of the BMC to a command.
     pub(super) fn sent(
         &mut self,
         errand: Errand,
@@ -145,7 +151,8 @@ impl Work {
                 self.sessions = 0;
                 return self.advance(hands);
             }
-            // Whoever takes the work over has to know.
+            // Save the acceptance, so that a conductor that takes over knows that the command was
+            // executed.
             Ok(()) => {
                 self.sessions = 0;
                 self.doing = Doing::Accepted;
@@ -155,7 +162,7 @@ impl Work {
         };
         match &error {
             ReadError::NoRoom(_) => self.send_later(RETRY_AFTER, hands),
-            // It had no effect; another session will carry it.
+            // The command had no effect, so send it again in a new session.
             ReadError::Bmc(BmcError::SessionOver { .. }) => {
                 hands.contact.forget();
                 self.send_later(Duration::ZERO, hands);
@@ -184,7 +191,7 @@ impl Work {
             let pause = wish.and_then(|wish| Some(wish.max(self.bear(error, hands)?)));
             if let Some(pause) = pause {
                 if !is_free {
-                    // A BMC that restarted has forgotten the session, and says nothing in it.
+                    // A BMC that has restarted has lost the session, and ignores packets in it.
                     hands.contact.forget();
                 }
                 let at = hands.now() + pause;
@@ -203,7 +210,7 @@ impl Work {
                 self.send(hands)
             }
             Remedy::Look => {
-                // As far as anybody knows it is work that somebody else has left behind.
+                // The result is as uncertain as after a takeover, so continue in the same way.
                 self.taken_over = true;
                 let next = kind.begin(hands.view(true));
                 self.follow(next, hands)
@@ -225,7 +232,8 @@ impl Work {
                         order.device
                     );
                 }
-                // A job that the BMC has refused does not run. One whose power command it has refused may.
+                // A job that the BMC has refused is not running. After a refused power command, a
+                // job may still be running.
                 let cause = match errand.command {
                     BmcCommand::Job(_) => Cause::Failure,
                     _ => Cause::Timeout,
