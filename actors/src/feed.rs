@@ -1,6 +1,8 @@
-//! The change feed: what applied entries touched, collected until an actor looks.
+//! The change feed: collects the keys of the records that applied log entries have changed, until
+//! an actor takes them.
 //!
-//! It holds each key once, so it is bounded by the number of records however far its reader lags.
+//! Each key is stored once, so the size is bounded by the number of records, however far the reader
+//! lags.
 
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::port::cluster::ChangeSink;
@@ -12,17 +14,18 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-/// Least time between two looks; with thousands of changes a second each look finds some dozens.
+/// Minimum time between two notifications. At thousands of changes per second, each batch has some
+/// dozens.
 const PACE: Duration = Duration::from_millis(10);
 
-/// What has changed since the last look.
+/// The changes since the last `take`.
 #[derive(Debug, Default)]
 pub(crate) struct Touched {
     /// Nodes that were created, changed or deleted.
     pub(crate) nodes: BTreeSet<NodeId>,
-    /// Instances whose compute event came, changed or went.
+    /// Instances whose power event was added, changed or removed.
     pub(crate) instances: BTreeSet<Uuid>,
-    /// Whether ownership of anything may have moved.
+    /// Whether the owner of any node may have changed.
     pub(crate) everything: bool,
     /// Whether the whole state was replaced, so that any record may have changed.
     pub(crate) replaced: bool,
@@ -35,11 +38,11 @@ pub struct ChangeFeed {
     news: Notify,
 }
 
-/// Something has changed; [`ChangeFeed::take`] tells what.
+/// Signals that there are changes; [`ChangeFeed::take`] returns them.
 pub(crate) struct Changed;
 
 impl ChangeFeed {
-    /// An item whenever something has changed. It never ends.
+    /// Returns an endless stream that yields an item whenever there are new changes.
     pub(crate) fn changes(self: Arc<Self>) -> impl Stream<Item = Changed> {
         stream::unfold(self, |feed| async move {
             tokio::time::sleep(PACE).await;
@@ -48,7 +51,7 @@ impl ChangeFeed {
         })
     }
 
-    /// Takes what has changed.
+    /// Returns the collected changes and clears them.
     pub(crate) fn take(&self) -> Touched {
         std::mem::take(&mut *self.touched())
     }
@@ -67,7 +70,7 @@ impl ChangeSink for ChangeFeed {
                 Change::Node(node) => touched.nodes.insert(*node),
                 Change::Outbox(instance) => touched.instances.insert(*instance),
                 Change::Conductor(_) => !std::mem::replace(&mut touched.everything, true),
-                // No other record says who owns a node, how it is treated, or what the compute service is told.
+                // Other records affect neither node ownership, nor node actors, nor power events.
                 _ => false,
             };
         }

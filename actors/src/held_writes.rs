@@ -1,9 +1,10 @@
-//! A place to pause a conductor for tests: between the last look at the lease and the packet. Only a build with the feature
-//! `testkit` has it, so no binary that is shipped does.
+//! A test hook that pauses a conductor between the last lease check and the sending of a power
+//! command. It exists only with the feature `testkit`, so it is not in released binaries.
 //!
-//! While the file that `BATON_HOLD_WRITES` names exists, no power command is handed to the BMC client: it waits, says so in
-//! `<file>.reached`, and goes on once the file is gone. So a test stops the whole process exactly there, has its nodes taken
-//! over, and lets it go on. What became of such a command is added to `<file>.ended`.
+//! While the file named by `BATON_HOLD_WRITES` exists, power commands are held back from the BMC
+//! client. A held command is logged in `<file>.reached`, and is sent once the file is removed. A
+//! test can thus suspend the process at exactly this point, let its nodes be taken over, and resume
+//! it. The result of the command is appended to `<file>.ended`.
 
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
@@ -17,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the file is looked for.
+/// Interval for checking whether the file exists.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 /// BMCs whose power commands can be held back.
@@ -26,7 +27,7 @@ struct HeldWrites {
     file: PathBuf,
 }
 
-/// Lets power commands be held back, if the environment names a file.
+/// Wraps `bmc` so that power commands can be held back, if `BATON_HOLD_WRITES` is set.
 pub(crate) fn holdable(bmc: Arc<dyn Machines>) -> Arc<dyn Machines> {
     match std::env::var_os("BATON_HOLD_WRITES") {
         Some(file) => Arc::new(HeldWrites {
@@ -68,7 +69,8 @@ impl Machines for HeldWrites {
             if !self.file.exists() {
                 return self.inner.call(target, call, budget).await;
             }
-            // In a task of its own, so that it goes on to its end even when its caller has given it up.
+            // Use a separate task, so that the command is sent even if the caller drops this
+            // future.
             let (inner, file) = (self.inner.clone(), self.file.clone());
             let (target, call) = (target.clone(), call.clone());
             let what = format!("{command} in {session}");

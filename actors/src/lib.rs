@@ -1,7 +1,9 @@
-//! Mailboxes, timers and supervision. Decisions live in `baton-model`; here they are carried out.
+//! Mailboxes, timers and supervision. This crate carries out the decisions that `baton-model`
+//! makes.
 //!
-//! One conductor actor per process supervises one node actor per owned node; the sync pool actor lets BMC conversations
-//! leave, and the notifier actor tells the compute service what changed. [`Conductor::start`] puts them together.
+//! One conductor actor per process supervises one node actor per owned node. The sync pool actor
+//! schedules the calls to BMCs, and the notifier actor sends power events to Nova.
+//! [`Conductor::start`] connects them.
 
 pub mod conductor;
 mod console;

@@ -1,5 +1,5 @@
-//! Power reports: how fresh the power states of this conductor's nodes are, and the same of all others. The log says when nodes
-//! become stale.
+//! Power reports: how fresh the power states of the nodes are, on this conductor and on all others.
+//! Also logs when nodes become stale.
 
 use crate::shared::Shared;
 use crate::sync_pool::GetStats;
@@ -15,16 +15,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// How long another conductor may take to answer; it only looks at what it has.
+/// Timeout for the report of another conductor, which only reads its own memory.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// How often freshness is looked at for the log's sake; a twelfth of the usual interval.
+/// Interval for checking freshness in order to log it; a twelfth of the default power sync
+/// interval.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// Rows of a report that another conductor gets; some 10 KiB.
+/// Maximum of rows in a report for another conductor; about 10 KiB.
 const ROWS_MAX: u32 = 200;
 
-/// See the module.
+/// Builds this conductor's power report and collects those of the other conductors.
 pub(crate) struct PowerReporter {
     shared: Arc<Shared>,
     peers: Arc<dyn Peers>,
@@ -42,13 +43,13 @@ impl PowerReporter {
         reporter
     }
 
-    /// A reloaded threshold.
+    /// Sets the staleness threshold, for example after a reload.
     pub(crate) fn set_stale_after(&self, stale_after: Duration) {
         let millis = u64::try_from(stale_after.as_millis()).unwrap_or(u64::MAX);
         self.stale_after_ms.store(millis, Ordering::Relaxed);
     }
 
-    /// What this conductor tells another one.
+    /// Returns the report for another conductor, with at most `ROWS_MAX` rows.
     pub(crate) async fn tell(&self, worst: u32) -> Told {
         self.report(usize::try_from(worst.min(ROWS_MAX)).unwrap_or(0))
             .await
@@ -74,7 +75,8 @@ impl PowerReporter {
         asked.map_err(|error| error.to_string())?
     }
 
-    /// Says in the log when nodes become stale and when all are fresh again, for as long as the conductor lives.
+    /// Logs when nodes become stale and when all are fresh again. Runs until the reporter is
+    /// dropped.
     pub(crate) async fn watch(reporter: Weak<Self>) {
         let mut alarmed = false;
         loop {

@@ -1,4 +1,5 @@
-//! A conductor tries the BMC of a node that another one manages, and the way of that request.
+//! Probes: one conductor tests whether it can reach the BMC of a node that another conductor
+//! manages. Contains the requesting and the probing side.
 
 use crate::shared::Shared;
 use crate::sync_pool::{Forget, Probe};
@@ -13,13 +14,13 @@ use baton_model::port::peer::Forwarded;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long the call may take, queueing included: as long as a read of power sync.
+/// Timeout of the BMC call, including queueing; the same as for a power sync read.
 const CALL_PATIENCE: Duration = Duration::from_secs(60);
 
-/// The same, and some seconds for the way.
+/// Timeout of the request to the other conductor: the BMC call plus a margin for the network.
 const PATIENCE: Duration = CALL_PATIENCE.saturating_add(Duration::from_secs(5));
 
-/// Has another conductor try the BMC of the node; `None` if there is no such conductor.
+/// Asks another conductor to probe the node's BMC. Returns `None` if there is no such conductor.
 pub(crate) async fn ask(
     shared: &Shared,
     node: NodeId,
@@ -54,7 +55,8 @@ pub(crate) async fn ask(
     })
 }
 
-/// Tries the BMC within the limits of this conductor's pool; `None` if no call may be made.
+/// Probes the BMC, subject to the limits of this conductor's sync pool. Returns `None` if no call
+/// is allowed.
 pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Option<Reach> {
     let (job, target) = {
         let state = shared.state.read();
@@ -94,14 +96,14 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
     };
     shared.pool.try_send(probe).ok()?;
     let reach = Reach::of(&reply.await.ok()?.outcome);
-    // A BMC has few sessions, and the pool would go on counting it as silent. The node may have come
-    // here meanwhile.
+    // Remove the BMC from the pool, unless the node has moved here meanwhile: a BMC has few
+    // sessions, and the pool would keep counting it as unresponsive.
     let is_ours = {
         let state = shared.state.read();
         state.node(node).and_then(|record| state.owner(record)) == Some(shared.lease.me())
     };
     if !is_ours {
-        // If the pool is full, the session expires.
+        // If the pool's mailbox is full, the BMC session is left to expire.
         drop(shared.pool.try_send(Forget { bmc, node, target }));
     }
     Some(reach)

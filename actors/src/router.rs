@@ -1,8 +1,8 @@
-//! The router: takes a request for a node on any conductor and brings it to the owner.
+//! The router: accepts a request for a node on any conductor and forwards it to the node's owner.
 //!
-//! The owner is looked up in the replicated state. A request that reaches a conductor which no longer owns the node comes
-//! back with the new owner and is sent on; when ownership is between two conductors, the router waits for it to settle,
-//! within the time that a takeover takes.
+//! The owner is looked up in the replicated state. A conductor that no longer owns the node
+//! responds with `NotOwner`, and the request is sent to the new owner. While ownership is moving,
+//! the router retries for as long as a takeover takes.
 
 use crate::conductor::Registry;
 use crate::node::effects::{READ_PATIENCE, WALK_PATIENCE};
@@ -17,33 +17,36 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a request looks for an owner: a takeover takes two seconds, and one more for the new actor to answer.
-/// The request keeps its id, and whoever has carried it out remembers that id, so sending it again does nothing twice.
+/// How long a request is retried to find an owner: two seconds for a takeover, and one for the new
+/// actor to respond. Retries are idempotent, because the request keeps its id and the executing
+/// conductor deduplicates by it.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Between two looks while nobody owns the node.
+/// Interval for looking up the owner again.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// How long one conductor may take to answer: the wait for the node's lock, and a second for the log.
+/// The time that a conductor gets to respond, in addition to the wait for the node's lock. It
+/// includes a second for the commit.
 const ANSWER_MARGIN: Duration = Duration::from_secs(5);
 
-/// How long a BMC may be busy before it takes a command whose outcome is waited for (`power_state_change_timeout`).
+/// How long a BMC may be busy before it accepts a synchronous command
+/// (`power_state_change_timeout`).
 const BUSY: Duration = Duration::from_secs(60);
 
-/// How long the BMC may take for a request whose answer comes with its outcome.
+/// Returns the extra timeout for a synchronous request, whose response waits for the BMC.
 const fn time_of_bmc(request: &NodeRequest) -> Duration {
     match request {
         NodeRequest::Command(command) => BUSY.saturating_add(command.limit()),
-        // As long as the node actor waits for it.
+        // The same timeouts as in the node actor.
         NodeRequest::Ask(call) if call.is_laborious() => WALK_PATIENCE,
         NodeRequest::Ask(_) => READ_PATIENCE,
-        // Neutron answers when it has set the switch.
+        // Neutron responds only after it has configured the switch.
         NodeRequest::Connect(_) => BUSY,
         _ => Duration::ZERO,
     }
 }
 
-/// See the module.
+/// Forwards node requests to the conductor that must handle them.
 pub(crate) struct Router {
     me: ConductorId,
     state: StateView,
@@ -87,15 +90,16 @@ impl Router {
         }
     }
 
-    /// Who answers a request, and the revision of the node that says so: its owner, or for what concerns running work the
-    /// conductor that does it, which may be a former owner.
+    /// Returns the conductor that must handle the request, and the node revision on which that
+    /// choice is based. This is the owner, or, for a request about running work, the lock holder,
+    /// which may be a previous owner.
     fn place(&self, request: &Forwarded) -> Result<(Option<ConductorId>, Revision), Refused> {
         let state = self.state.read();
         let record = state.node(request.node);
         let record = record.ok_or_else(|| Refused::no_such_node(request.node))?;
         let concerns_work = match &request.request {
             NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) | NodeRequest::Inspect => true,
-            // Waiting work releases its lock for them.
+            // Work that is waiting releases its lock for these requests.
             NodeRequest::Provision { .. } => record.waits_with_lock(),
             NodeRequest::Power { .. }
             | NodeRequest::PacedPower(_)
@@ -119,12 +123,14 @@ impl Router {
         let answered = tokio::select! {
             biased;
             answered = self.peers.forward(owner, request.clone(), limit) => answered,
-            // It may be stopped, or cut off: whoever owns the node now answers instead.
+            // The owner may be suspended or partitioned; once the node has moved, retry at the new
+            // owner.
             () = self.moved_from(owner, request) => return Err(NodeError::NotOwner(None)),
         };
         match answered {
             Ok(answer) => answer,
-            // Nothing was sent: the owner is starting, gone, or about to be replaced. Look again.
+            // Nothing was sent: the owner is starting, gone, or about to be replaced. Look up the
+            // owner again.
             Err(CallError::NotSent { reason }) => {
                 tracing::debug!(conductor = %owner, reason, "could not reach the owner of the node");
                 Err(NodeError::NotOwner(None))
@@ -139,7 +145,7 @@ impl Router {
         }
     }
 
-    /// Ends when somebody else is to answer.
+    /// Waits until the request would no longer be routed to `owner`.
     async fn moved_from(&self, owner: ConductorId, request: &Forwarded) {
         loop {
             tokio::time::sleep(PAUSE).await;
@@ -153,7 +159,7 @@ impl Router {
         Duration::from_millis(self.lock_wait_ms.load(Ordering::Relaxed))
     }
 
-    /// A reloaded `node_lock_wait`.
+    /// Sets `node_lock_wait` after a reload.
     pub(crate) fn set_lock_wait(&self, lock_wait: Duration) {
         self.lock_wait_ms
             .store(millis(lock_wait), Ordering::Relaxed);
@@ -186,7 +192,8 @@ impl NodeGateway for Router {
                     former.replace(now).is_none_or(|former| former != now)
                 };
                 if is_first_failure_there || asked.elapsed() > PATIENCE {
-                    // It may have waited for the lock at an owner that is none any more; the search for the next one begins now.
+                    // The request may have waited for the lock at a conductor that has since lost
+                    // the node, so restart the search timeout.
                     deadline = (Instant::now() + PATIENCE).min(last);
                 }
                 match answer {
@@ -225,7 +232,7 @@ mod tests {
 
     type Answer = Result<Result<NodeAnswer, NodeError>, CallError>;
 
-    /// Other conductors that answer as planned, the last answer first.
+    /// Fake peers that return scripted responses, starting with the last element.
     struct Planned {
         answers: Mutex<Vec<Answer>>,
         asked: Mutex<Vec<(ConductorId, RequestId)>>,
@@ -242,7 +249,7 @@ mod tests {
             let answer = self.answers.lock().unwrap().pop().unwrap();
             Box::pin(async move {
                 if matches!(answer, Ok(Err(NodeError::NotOwner(_)))) {
-                    // It has waited for the lock there.
+                    // Simulates the wait for the node's lock.
                     tokio::time::sleep(PATIENCE * 2 / 3).await;
                 }
                 answer
@@ -352,7 +359,8 @@ mod tests {
         assert_eq!(answer, Ok(NodeAnswer::Accepted));
         let five_times = vec![(owner, id); 5];
         assert_eq!(*peers.asked.lock().unwrap(), five_times);
-        // An owner that has not applied what the caller has seen does not judge his request.
+        // An owner that has not applied the revision that the caller has seen does not handle the
+        // request.
         let revision = view.read().node(node).unwrap().revision;
         let registry = Registry::new(view);
         assert!(registry.knows(node, revision) && !registry.knows(node, revision.next()));

@@ -1,4 +1,4 @@
-//! What all actors of one conductor share: its ports, options, session and lease.
+//! The state that all actors of one conductor share: ports, options, session and lease.
 
 use crate::console::Consoles;
 use crate::sync_pool::SyncPoolActor;
@@ -24,11 +24,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
-/// Ended work that nobody has fetched yet; what comes on top is not told.
+/// Capacity of the channel of finished work. Further reports are dropped while it is full.
 const ENDED_MAX: usize = 1000;
 
-/// The lease of this conductor: until when it may act, and in which life. Read by every node core and, once more, where
-/// a packet leaves.
+/// The lease of this conductor: its current session, and the deadline until which it may act. Each
+/// node core checks it, and it is checked again just before a call is sent.
 pub struct Lease {
     env: Env,
     state: StateView,
@@ -38,7 +38,7 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// A lease that holds nothing yet.
+    /// Creates an expired lease without a session.
     #[must_use]
     pub const fn new(env: Env, state: StateView, me: ConductorId) -> Self {
         Self {
@@ -66,24 +66,24 @@ impl Lease {
         }
     }
 
-    /// Until when this conductor may act.
+    /// Returns the deadline until which this conductor may act.
     #[must_use]
     pub fn until(&self) -> Mono {
         Mono(self.until.load(Ordering::Acquire))
     }
 
-    /// A new life begins.
+    /// Starts a new session. The lease is expired until the first renewal.
     pub fn begin(&self, incarnation: Incarnation) {
         self.until.store(0, Ordering::Release);
         self.incarnation.store(incarnation.0, Ordering::Release);
     }
 
-    /// A renewal was granted.
+    /// Extends the lease after a successful renewal.
     pub fn extend(&self, until: Mono) {
         self.until.fetch_max(until.0, Ordering::AcqRel);
     }
 
-    /// The session is over; nothing more may be done.
+    /// Expires the lease, because the session has ended.
     pub fn end(&self) {
         self.until.store(0, Ordering::Release);
     }
@@ -128,13 +128,13 @@ impl LeaseCheck for Lease {
 
 /// The ports and options that a node actor works with.
 pub struct Shared {
-    /// Time and chance.
+    /// The clock and the source of randomness.
     pub env: Env,
     /// The replicated state.
     pub state: StateView,
-    /// How it is changed.
+    /// Proposes changes of the replicated state.
     pub proposer: Arc<dyn Proposer>,
-    /// How this conductor stays alive.
+    /// Starts and renews this conductor's sessions.
     pub sessions: Arc<dyn Sessions>,
     /// This conductor's right to act.
     pub lease: Arc<Lease>,
@@ -150,7 +150,7 @@ pub struct Shared {
     sensors: Mutex<BTreeMap<NodeId, SensorDigest>>,
     sensor_counts: Mutex<SensorCounts>,
     pub(crate) sensor_sink: OnceLock<Arc<dyn SensorSink>>,
-    /// Machines that power sync has switched.
+    /// The number of power corrections that power sync has made.
     pub(crate) corrected: AtomicU64,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     agents: OnceLock<Arc<dyn Agents>>,
@@ -160,7 +160,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Puts it together.
+    /// Creates the shared state. Ports that depend on the actors are set later.
     #[must_use]
     #[expect(
         clippy::too_many_arguments,
@@ -201,29 +201,32 @@ impl Shared {
         }
     }
 
-    /// The way to other nodes, wherever they are owned. It is built on the actors, so it comes after them; the first stands.
+    /// Sets the gateway for requests to other nodes. It depends on the actors, so it is set after
+    /// them. Only the first call has an effect.
     pub fn set_gateway(&self, gateway: Arc<dyn NodeGateway>) {
         drop(self.gateway.set(gateway));
     }
 
-    /// The way to other nodes, once there is one.
+    /// Returns the gateway for requests to other nodes, once it is set.
     #[must_use]
     pub fn gateway(&self) -> Option<Arc<dyn NodeGateway>> {
         self.gateway.get().cloned()
     }
 
-    /// The way into machines. Whoever makes it tells the nodes what he sees, so it comes after them; the first stands.
+    /// Sets the client for deploy agents. It sends its observations to the node actors, so it is
+    /// set after them. Only the first call has an effect.
     pub fn set_agents(&self, agents: Arc<dyn Agents>) {
         drop(self.agents.set(agents));
     }
 
-    /// The way into machines, if this conductor has one.
+    /// Returns the client for deploy agents, if this conductor has one.
     #[must_use]
     pub fn agents(&self) -> Option<Arc<dyn Agents>> {
         self.agents.get().cloned()
     }
 
-    /// Tells of all work that ends from now on, to whoever asks first.
+    /// Returns a receiver for all work that ends from now on. Only the first caller's receiver gets
+    /// reports.
     #[must_use]
     pub fn ended(&self) -> Receiver<EndedWork> {
         let (tell, hear) = mpsc::channel(ENDED_MAX);
@@ -231,14 +234,15 @@ impl Shared {
         hear
     }
 
-    /// Some work has ended. If somebody wants to know of it and keeps up, `work` tells it.
+    /// Reports finished work. `work` is called only if there is a receiver and its channel is not
+    /// full.
     pub fn tell_ended(&self, work: impl FnOnce() -> EndedWork) {
         if let Some(Ok(place)) = self.ended.get().map(Sender::try_reserve) {
             place.send(work());
         }
     }
 
-    /// The options as they are now.
+    /// Returns the current node settings.
     #[must_use]
     pub fn knobs(&self) -> Arc<Knobs> {
         self.knobs
@@ -247,7 +251,8 @@ impl Shared {
             .clone()
     }
 
-    /// How fresh the nodes owned here are. Held for a microsecond at a time.
+    /// Locks the freshness data of this conductor's nodes. Hold the lock for about a microsecond
+    /// only.
     pub fn freshness(&self) -> MutexGuard<'_, Freshness> {
         self.freshness
             .lock()
@@ -259,21 +264,21 @@ impl Shared {
         self.sensors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What reads of sensors have brought.
+    /// Locks the counters of sensor reads.
     pub fn sensor_counts(&self) -> MutexGuard<'_, SensorCounts> {
         self.sensor_counts
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How long machines take to boot. Held for a microsecond at a time.
+    /// Locks the statistics of boot durations. Hold the lock for about a microsecond only.
     pub fn boot_times(&self) -> MutexGuard<'_, BootTimes> {
         self.boot_times
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// New options, from a reload.
+    /// Replaces the node settings after a reload.
     pub fn set_knobs(&self, knobs: Arc<Knobs>) {
         *self.knobs.write().unwrap_or_else(PoisonError::into_inner) = knobs;
     }

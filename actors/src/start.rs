@@ -1,7 +1,9 @@
-//! Puts a conductor together, for the binary and for the simulation alike: its actors, the router that finds the owner of a node,
-//! and the power reports. They differ in the ports and settings that they hand in, and in nothing else.
+//! Assembles a conductor: its actors, the router that finds the owner of a node, and the power
+//! reports. The binary and the simulation both use this code, and differ only in the ports and
+//! settings that they pass.
 //!
-//! What comes before is the cluster member, whose changes the [`Feeds`] hear; what comes after are the listeners.
+//! The cluster member, which sends its changes to the [`Feeds`], is started before the conductor;
+//! the listeners are started after it.
 
 use crate::conductor::{ConductorActor, Drain, Placement, Profile, Registry, Reloaded, Stop};
 use crate::console::{Consoles, Copies};
@@ -40,17 +42,18 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::Receiver;
 
-/// How long sessions with BMCs are ended politely at a stop.
+/// Timeout for closing the BMC sessions at shutdown.
 const LOGOUT_BUDGET: Duration = Duration::from_secs(3);
 
-/// How long compute events that are on their way may take to be answered and handed over at a stop. What takes longer is
-/// waited out by the successor.
+/// How long a drain waits for power events in flight to be delivered or handed over. After that,
+/// the new owner waits for their timeout.
 const EVENTS_WITHIN: Duration = Duration::from_secs(5);
 
-/// How often to look whether they are.
+/// Interval for checking whether the notifier is idle.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// What tells a conductor's actors of changes. The cluster member has to be started with its [`Feeds::sinks`].
+/// The change feeds of a conductor's actors. The cluster member has to be started with their
+/// [`Feeds::sinks`].
 #[derive(Default)]
 pub struct Feeds {
     nodes: Arc<ChangeFeed>,
@@ -58,63 +61,64 @@ pub struct Feeds {
 }
 
 impl Feeds {
-    /// Who hears of each change.
+    /// Returns the sinks that the state machine must notify of each change.
     #[must_use]
     pub fn sinks(&self) -> Vec<Arc<dyn ChangeSink>> {
         vec![self.nodes.clone(), self.events.clone()]
     }
 }
 
-/// What a conductor is made of.
+/// The ports and fixed options from which a conductor is assembled.
 pub struct Parts {
-    /// Time and chance.
+    /// The clock and the source of randomness.
     pub env: Env,
     /// The replicated state.
     pub state: StateView,
-    /// What hears of its changes.
+    /// The feeds that receive the changes of the replicated state.
     pub feeds: Feeds,
-    /// Changes it.
+    /// Proposes changes of the replicated state.
     pub proposer: Arc<dyn Proposer>,
     /// Keeps this conductor's session alive.
     pub sessions: Arc<dyn Sessions>,
-    /// Asks other conductors.
+    /// Sends requests to other conductors.
     pub peers: Arc<dyn Peers>,
-    /// Hears of the end of what the conductor cannot do without.
+    /// Ends the process if a vital task or actor ends.
     pub vitals: Vitals,
     /// This conductor's right to act.
     pub lease: Arc<Lease>,
-    /// Who is asked right before a write leaves for a BMC: the lease, or whoever watches it.
+    /// Checked just before a command is sent to a BMC: the lease, or a wrapper that observes it.
     pub last_check: Arc<dyn LeaseCheck>,
-    /// Speaks to BMCs.
+    /// The BMC client.
     pub bmc: Arc<dyn Machines>,
-    /// Speaks to the compute service; without one, events are only watched.
+    /// The Nova client. Without it, power events are tracked but not sent.
     pub compute: Option<Arc<dyn Compute>>,
     /// How long a session lasts.
     pub periods: SessionPeriods,
     /// How BMC addresses are grouped into blocks.
     pub prefix: BlockPrefix,
-    /// How long the compute service may be refused what contradicts a change that it has not heard of.
+    /// How long a power request from Nova may be refused because it contradicts a power change that
+    /// Nova has not received yet.
     pub race_window: Duration,
     /// The options of serial consoles; without them, none is opened.
     pub consoles: Option<ConsoleSection>,
     /// The threads of node actors.
     pub placement: Placement,
-    /// Where everything runs that must not wait for an actor.
+    /// The runtime for tasks that must not be delayed by a busy actor.
     pub runtime: Handle,
-    /// Where conversations with BMCs run.
+    /// The runtime for BMC calls and consoles.
     pub bmc_runtime: Handle,
 }
 
-/// What may change while a conductor runs.
+/// The settings that can be reloaded while a conductor runs.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// What the node cores obey.
+    /// The settings of the node cores.
     pub nodes: Knobs,
-    /// How the sync pool paces.
+    /// The rate and concurrency limits of the sync pool.
     pub pool: PoolSettings,
-    /// How events leave the outbox.
+    /// The settings for sending power events.
     pub outbox: OutboxSettings,
-    /// What the conductor says of itself.
+    /// The data that the conductor registers with the cluster.
     pub profile: Profile,
     /// Past this age a power state counts as stale.
     pub stale_after: Duration,
@@ -139,7 +143,7 @@ impl From<&Config> for Settings {
     }
 }
 
-/// A running conductor. Clones are the same one.
+/// A running conductor. Clones refer to the same conductor.
 #[derive(Clone)]
 pub struct Conductor {
     shared: Arc<Shared>,
@@ -153,7 +157,8 @@ pub struct Conductor {
 }
 
 impl Conductor {
-    /// Starts it. Its actors live on the current thread, those of nodes where `parts.placement` says.
+    /// Starts the conductor. Node actors run on the threads of `parts.placement`, all other actors
+    /// on the current thread.
     #[must_use]
     pub fn start(parts: Parts, settings: Settings) -> Self {
         let Parts {
@@ -274,7 +279,7 @@ impl Conductor {
         }
     }
 
-    /// Takes requests for nodes, wherever they are owned.
+    /// Returns the gateway that routes node requests to their owners.
     #[must_use]
     pub fn nodes(&self) -> Arc<dyn NodeGateway> {
         self.router.clone()
@@ -285,24 +290,25 @@ impl Conductor {
         self.shared.set_agents(agents);
     }
 
-    /// Hands periodic sensor readings to this sink from now on; the first stands.
+    /// Sets the sink for periodic sensor readings. Only the first call has an effect.
     pub fn set_sensor_sink(&self, sink: Arc<dyn SensorSink>) {
         drop(self.shared.sensor_sink.set(sink));
     }
 
-    /// Tells of all work that ends from now on, to whoever asks first.
+    /// Returns a receiver for all work that ends from now on. Only the first caller's receiver gets
+    /// reports.
     #[must_use]
     pub fn ended(&self) -> Receiver<EndedWork> {
         self.shared.ended()
     }
 
-    /// Tells how fresh power states are, here and elsewhere.
+    /// Returns the reports on the freshness of power states, of this and the other conductors.
     #[must_use]
     pub fn power(&self) -> Arc<dyn PowerReports> {
         self.power.clone()
     }
 
-    /// Tells what the compute service has not heard of.
+    /// Returns the view of the power events that Nova has not received yet.
     #[must_use]
     pub fn notifier(&self) -> Arc<dyn Notifier> {
         self.events.clone()
@@ -320,7 +326,7 @@ impl Conductor {
         self.registry.get(node).is_some()
     }
 
-    /// Takes over reloaded settings.
+    /// Applies reloaded settings.
     pub fn reload(&self, settings: Settings) {
         let Settings {
             nodes,
@@ -339,8 +345,9 @@ impl Conductor {
         }
     }
 
-    /// Hands every node over, and what the compute service has not heard. `patience` bounds the wait for work that nobody else
-    /// could finish. Requests for nodes are still taken, and brought to the new owners.
+    /// Hands over all nodes and the pending power events. `grace_period` limits the wait for work
+    /// that no other conductor could finish. Node requests are still accepted, and forwarded to the
+    /// new owners.
     pub fn drain(&self, patience: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Err(error) = self.actor.send(Drain { patience }).await {
@@ -359,7 +366,7 @@ impl Conductor {
         })
     }
 
-    /// Ends the session and the conversations with BMCs.
+    /// Ends the conductor session and closes the BMC sessions.
     pub fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Err(error) = self.actor.send(Stop).await {
@@ -370,7 +377,8 @@ impl Conductor {
     }
 }
 
-/// Answers the other conductors. The cluster member keeps it, so it must not keep the cluster member.
+/// Handles requests from other conductors. The cluster member owns this handler, so it uses weak
+/// references to avoid a cycle.
 struct Answers {
     nodes: Arc<Registry>,
     shared: Weak<Shared>,
@@ -387,7 +395,7 @@ impl PeerAnswers for Answers {
             seen,
         } = forwarded;
         if !self.nodes.knows(node, seen) {
-            // Whoever asks tries again in a moment.
+            // This conductor lags behind the caller, which retries shortly.
             return Box::pin(std::future::ready(Err(NodeError::NotOwner(None))));
         }
         if let NodeRequest::Probe(is_urgent) = request {

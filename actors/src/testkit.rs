@@ -1,4 +1,5 @@
-//! Fake ports for tests: a cluster that commits at once, an environment on tokio's clock, BMCs that do as they are told.
+//! Fake ports for tests: a cluster that commits immediately, an environment on tokio's clock, and
+//! BMCs that the test controls.
 
 use baton_model::apply::apply;
 use baton_model::command::{Command, Proposal, ProposalId, Reply, Session};
@@ -20,7 +21,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Time is tokio's (it may be paused), chance is a counter through splitmix64.
+/// Uses tokio's clock, which may be paused, and a splitmix64 generator for random numbers.
 pub struct TestEnv {
     start: tokio::time::Instant,
     seed: AtomicU64,
@@ -62,12 +63,13 @@ impl Entropy for TestEnv {
     }
 }
 
-/// A replicated log without replicas: what is proposed is applied at once, unless it is switched off.
+/// A fake replicated log without replicas. Proposals are applied immediately, unless `set_down`
+/// makes them fail.
 #[derive(Default)]
 pub struct TestCluster {
     /// The state that all conductors of the test share.
     pub state: StateView,
-    /// Dates the entries. Without it, their index does.
+    /// Supplies the timestamps of entries. If unset, the log index is used as the timestamp.
     pub env: OnceLock<Env>,
     index: Mutex<u64>,
     sinks: Mutex<Vec<Arc<dyn ChangeSink>>>,
@@ -83,7 +85,7 @@ impl TestCluster {
         Arc::new(Self::default())
     }
 
-    /// Tells `sink` of every entry from now on.
+    /// Notifies `sink` of every entry applied from now on.
     pub fn subscribe(&self, sink: Arc<dyn ChangeSink>) {
         self.sinks
             .lock()
@@ -91,12 +93,12 @@ impl TestCluster {
             .push(sink);
     }
 
-    /// Whether proposals fail.
+    /// Sets whether proposals and session renewals fail.
     pub fn set_down(&self, down: bool) {
         self.down.store(down, Ordering::Relaxed);
     }
 
-    /// Tells everybody that the whole state was replaced.
+    /// Notifies all sinks that the whole state was replaced, as by a snapshot.
     pub fn reset(&self) {
         let index = *self.index.lock().unwrap_or_else(PoisonError::into_inner);
         let sinks = self.sinks.lock().unwrap_or_else(PoisonError::into_inner);
@@ -105,17 +107,17 @@ impl TestCluster {
         }
     }
 
-    /// The next so many proposals for a node panic in the actor that makes them.
+    /// Makes the next `count` `NodeAct` proposals panic in the proposing actor.
     pub fn panic_next(&self, count: u64) {
         self.panics.store(count, Ordering::Relaxed);
     }
 
-    /// How many of them have not yet happened.
+    /// Returns how many of the panics requested with `panic_next` are still pending.
     pub fn panics_left(&self) -> u64 {
         self.panics.load(Ordering::Relaxed)
     }
 
-    /// Notes what ends of all that a conductor cannot do without.
+    /// Returns `Vitals` that record each vital task that ends, instead of exiting the process.
     #[must_use]
     pub fn vitals(&self) -> Vitals {
         let ended = self.ended.clone();
@@ -127,7 +129,7 @@ impl TestCluster {
         })
     }
 
-    /// What has ended, for which a process would have exited.
+    /// Returns the vital tasks that have ended. A real process would have exited for each.
     #[must_use]
     pub fn ended(&self) -> Vec<String> {
         self.ended
@@ -178,7 +180,7 @@ impl TestCluster {
     }
 }
 
-/// One conductor's way into a [`TestCluster`].
+/// The `Proposer` and `Sessions` ports of one conductor in a [`TestCluster`].
 pub struct TestMember {
     cluster: Arc<TestCluster>,
     conductor: ConductorId,
@@ -246,22 +248,22 @@ impl Sessions for TestMember {
 pub struct TestMachine {
     /// What the BMC reports.
     pub power: PowerReading,
-    /// Whether the BMC answers.
+    /// Whether the BMC ignores all requests.
     pub silent: bool,
-    /// Whether the BMC lets nobody end the sessions of others.
+    /// Whether the BMC refuses to end the sessions of other clients.
     pub keeps_sessions: bool,
-    /// The only password that it lets in; any, if none is set.
+    /// The only password that the BMC accepts. `None` accepts any password.
     pub password: Option<Box<str>>,
-    /// Logins that it refused.
+    /// The number of refused logins.
     pub refused: u64,
     in_a_row: u64,
     /// The most logins that it refused in a row.
     pub most_in_a_row: u64,
-    /// Every power command that it got.
+    /// The power commands that were carried out.
     pub acted: Vec<PowerAction>,
     /// Power commands that came in a session that had ended, and had no effect.
     pub fenced_off: Vec<PowerAction>,
-    /// How often it was read.
+    /// The number of power reads.
     pub reads: u64,
     /// The open sessions.
     pub sessions: BTreeSet<u32>,
@@ -287,8 +289,8 @@ impl Default for TestMachine {
     }
 }
 
-/// BMCs by address; an unknown address is a machine that is on. Sessions are enforced: a command in one that has ended
-/// does nothing.
+/// BMCs by address; an unknown address is a machine that is on. Sessions are enforced: a command in
+/// one that has ended does nothing.
 #[derive(Default)]
 pub struct TestBmc {
     machines: Arc<Mutex<BTreeMap<Box<str>, TestMachine>>>,
@@ -298,7 +300,8 @@ pub struct TestBmc {
 }
 
 impl TestBmc {
-    /// Another client of the same machines, with sessions of its own: the BMC library of another conductor.
+    /// Returns another client of the same machines with separate sessions, as another conductor
+    /// would have.
     #[must_use]
     pub fn another_client(&self) -> Self {
         Self {
@@ -307,12 +310,13 @@ impl TestBmc {
         }
     }
 
-    /// While held, commands stop right before they leave, like those of a process that was paused there.
+    /// While `held` is true, commands block just before they are sent, as in a process suspended at
+    /// that point.
     pub fn hold_writes(&self, held: bool) {
         self.writes_held.send_replace(held);
     }
 
-    /// Looks at or changes one machine.
+    /// Reads or changes the machine at `address`.
     pub fn with<R>(&self, address: &str, change: impl FnOnce(&mut TestMachine) -> R) -> R {
         let mut machines = self.machines.lock().unwrap_or_else(PoisonError::into_inner);
         change(machines.entry(address.into()).or_default())
@@ -323,7 +327,7 @@ impl TestBmc {
         own.get(address).copied()
     }
 
-    /// The session of this client, opened if it has none or it has ended.
+    /// Opens a session for this client, unless it has an open session.
     fn open(&self, address: &str) {
         let own = self.own(address);
         let session = self.with(address, |machine| match own {

@@ -1,10 +1,11 @@
-//! Starts the actors that a conductor cannot do without.
+//! Starts the actors whose failure must end the process.
 
 use actix::dev::channel;
 use actix::{Actor, Addr, Context};
 use baton_model::port::vital::Vitals;
 
-/// Starts `actor` on this thread, with room for `mailbox` messages from the first on. Its end ends the process.
+/// Starts `actor` on this thread, with a mailbox that has the capacity `mailbox` from the start.
+/// The process exits if the actor ends.
 pub(crate) fn start<A: Actor<Context = Context<A>>>(
     vitals: &Vitals,
     what: &'static str,
@@ -28,7 +29,7 @@ mod tests {
     use crate::sync_pool::SyncPoolActor;
     use actix::{Handler, Message};
 
-    /// What a bug in a handler does.
+    /// Makes a handler panic, to simulate a bug.
     #[derive(Clone, Copy, Debug, Message)]
     #[rtype(result = "()")]
     pub(crate) struct Panic;

@@ -1,4 +1,4 @@
-//! What this member answers to its peers.
+//! Handles the requests that this member receives from its peers.
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::{
@@ -28,10 +28,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// How long a request of somebody who is no member may take when it is passed on to the leader.
+/// Timeout for a join or reserve request that is forwarded to the leader.
 const ADMIT_LIMIT: Duration = Duration::from_secs(10);
 
-/// The answering side of a member.
+/// The server side of a member: handles Raft RPCs and other peer requests.
 pub(crate) struct Answers {
     pub(crate) local: Local,
     pub(crate) host: String,
@@ -41,19 +41,21 @@ pub(crate) struct Answers {
     pub(crate) handler: OnceLock<Arc<dyn PeerAnswers>>,
     pub(crate) sessions: Arc<SessionBook>,
     lease: Arc<LeaderLease>,
-    /// Snapshots on their way here.
+    /// Snapshots that are being received.
     pub(crate) snapshots: SnapshotReceiver,
-    /// Which process each peer is.
+    /// Tracks the current process of each peer.
     pub(crate) lives: Arc<Lives>,
     confirmed: Confirmed,
-    /// The last caller of another cluster, and when it called.
+    /// The cluster id and host name of the last caller from another cluster, and the time of its
+    /// call.
     pub(crate) intruder: Mutex<Option<(Uuid, String, Instant)>>,
-    /// Changes of the members one after another: each admission sees the id of the one before.
+    /// Serializes membership changes, so that each admission sees the id of the previous admission.
     changing: tokio::sync::Mutex<()>,
 }
 
-/// What this member has applied, and so confirmed to somebody. The core believes any leader and would take other entries
-/// in their place for the same ones.
+/// Detects a leader whose log conflicts with entries that this member has applied, and so may have
+/// acknowledged to a client. openraft trusts any leader and would treat the conflicting entries as
+/// the applied ones.
 pub(crate) struct Confirmed {
     /// The last entry applied when this process started.
     pub(crate) before: Option<LogId>,
@@ -61,7 +63,8 @@ pub(crate) struct Confirmed {
 }
 
 impl Confirmed {
-    /// Ends this member if a leader has other entries where it has applied some.
+    /// Retires this member if the leader has different entries at indexes that this member has
+    /// applied.
     fn check(&self, raft: &Raft, theirs: impl IntoIterator<Item = LogId>) -> Result<(), String> {
         let applied = raft.metrics().borrow_watched().last_applied;
         let Some(applied) = applied.max(self.before) else {
@@ -118,7 +121,7 @@ impl Answers {
         }
     }
 
-    /// Answers a request of this member's own to its leader, itself.
+    /// Handles a request from this member itself, for the case that it is the leader.
     pub(crate) async fn answer_self(&self, request: Request) -> Response {
         let caller = Caller {
             id: self.local.id,
@@ -191,8 +194,9 @@ impl Answers {
                 .map_or_else(failed, |voted| {
                     Response::Vote(Voted::new(voted, self.lease.kept()))
                 }),
-            // A voter that is told of another's election only stops keeping the lease. It need not: that candidate's
-            // requests say themselves that the leader chose it.
+            // In openraft, a transfer to another member only makes this voter drop the leader
+            // lease. That is unnecessary, because the candidate's vote requests are marked as a
+            // leadership transfer.
             Request::Transfer(transfer) if transfer.to != self.local.id => {
                 Response::Transfer(Transferred::Accepted)
             }
@@ -229,7 +233,8 @@ impl Answers {
                 Some(answers) => called(&**answers, caller.id, &body.0).await,
                 None => failed("this conductor is starting"),
             },
-            // It does not wait here: it would still be made when nobody wants it any more.
+            // Do not wait for the lock: the change could otherwise be made after the caller has
+            // given up.
             Request::Membership(change) => match self.changing.try_lock() {
                 Ok(_one_at_a_time) => changed(membership::change(raft, change).await),
                 Err(_) => Response::NotDone(under_way()),
@@ -267,7 +272,8 @@ impl Answers {
         }
     }
 
-    /// As the leader, finishes a change of the voters that was left half done. One that is under way is an error.
+    /// On the leader, completes a membership change that was left in joint consensus. Fails if
+    /// another change is in progress.
     pub(crate) async fn finish_change(&self, raft: &Raft) -> Result<(), NotDone> {
         match self.changing.try_lock() {
             Ok(_one_at_a_time) => membership::finish(raft).await,
@@ -275,7 +281,7 @@ impl Answers {
         }
     }
 
-    /// Takes a newcomer in, or reserves an id for it; as the leader, or by passing the request on to the leader.
+    /// Adds a new member or reserves an id for it. A follower forwards the request to the leader.
     async fn admit(&self, raft: &Raft, caller: Caller, request: Request) -> Response {
         let _one_at_a_time = self.changing.lock().await;
         let state = self.sessions.view();
@@ -289,7 +295,7 @@ impl Answers {
                 cluster: self.local.cluster,
                 id,
             },
-            // Passed on once: a member that was itself asked by a member answers who leads.
+            // Forward at most once: a request that came from a member gets `NotLeader` instead.
             Err(NotDone::NotLeader(Some(leader)))
                 if caller.purpose == Purpose::Join && leader != self.local.id =>
             {
@@ -329,7 +335,8 @@ fn changed(done: Result<u64, NotDone>) -> Response {
 }
 
 async fn propose(raft: &Raft, bytes: Blob) -> Response {
-    // What is committed has to be applied by everybody, so nothing unreadable may enter the log.
+    // Every member must apply a committed entry, so a proposal that cannot be decoded must not
+    // enter the log.
     if let Err(error) = decode_proposals(&bytes.0) {
         return Response::NotDone(NotDone::Refused(error.to_string()));
     }
@@ -345,7 +352,7 @@ async fn propose(raft: &Raft, bytes: Blob) -> Response {
     }
 }
 
-/// Answers a question of another conductor.
+/// Decodes the body of a `Request::Call` and passes it to the conductor's handler.
 async fn called(answers: &dyn PeerAnswers, from: RaftId, question: &[u8]) -> Response {
     let answer = match decode_message(question) {
         Ok(PeerQuestion::Node(request)) => encode_message(&answers.forwarded(request).await),
@@ -357,6 +364,7 @@ async fn called(answers: &dyn PeerAnswers, from: RaftId, question: &[u8]) -> Res
             );
         }
     };
-    // Without an answer that can be read the other one knows that its request may have been carried out.
+    // If encoding fails, send an empty body. The caller cannot decode it, and so treats the outcome
+    // as unknown.
     Response::Called(answer.unwrap_or_default().into())
 }

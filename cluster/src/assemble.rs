@@ -1,4 +1,5 @@
-//! Puts a member together: storage, peers, consensus core, the answering side, and the tasks that watch them.
+//! Assembles a member: storage, peer connections, the Raft instance, the peer server, and their
+//! background tasks.
 
 use crate::answers::{Answers, Confirmed};
 use crate::codec::peer::Process;
@@ -36,7 +37,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-/// Entries in one message to a follower. 64 writers fill 64; a follower that catches up is served by the thousand.
+/// Maximum of entries in one `AppendEntries` request. 64 concurrent writers need 64; the higher
+/// limit is for a follower that catches up.
 const MESSAGE_ENTRIES_MAX: u64 = 1024;
 
 fn millis(duration: Duration) -> u64 {
@@ -54,16 +56,18 @@ fn raft_config(
         election_timeout_min: millis(timing.election_min),
         election_timeout_max: millis(timing.election_max),
         enable_pre_vote: Some(true),
-        // A restarted leader stands for election: what it applied before may not have reached its disk.
+        // A restarted leader must win a new election, because entries that it had applied may not
+        // have reached its disk.
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),
         max_payload_entries: MESSAGE_ENTRIES_MAX,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(compaction.snapshot_every),
         max_in_snapshot_log_to_keep: compaction.keep,
-        // A member further behind than this gets a snapshot; the log reaches back that far only under load.
+        // A member further behind than this gets a snapshot; the log reaches back that far only
+        // under load.
         replication_lag_threshold: compaction.snapshot_every + compaction.keep,
         install_snapshot_timeout: millis(INSTALL_LIMIT),
-        // A restarted peer is found again within half a second.
+        // Reconnect to a restarted peer within half a second.
         backoff: "50ms 100ms 200ms ...500ms".to_owned(),
         ..Config::default()
     };
@@ -75,7 +79,8 @@ fn raft_config(
         })
 }
 
-/// What this member knows of the data that the others must have.
+/// Returns a function that gives, for a peer, the minimum that its data must contain according to
+/// this member.
 fn memory(raft: Raft, view: StateView) -> impl Fn(RaftId) -> Known + Send + Sync {
     move |id| {
         let metrics = raft.metrics();
@@ -95,7 +100,8 @@ fn memory(raft: Raft, view: StateView) -> impl Fn(RaftId) -> Known + Send + Sync
     }
 }
 
-/// Starts a member on a storage that has been read. `sinks` are told of every change of the replicated state.
+/// Starts a member on a loaded storage. `sinks` are notified of every change of the replicated
+/// state.
 pub(crate) async fn assemble(
     options: Options,
     env: Env,
@@ -151,7 +157,8 @@ pub(crate) async fn assemble(
         tasks: tasks.clone(),
         stop: stop.clone(),
     });
-    // Transfers of an earlier life had other numbers.
+    // Keeps the ids of snapshot transfers distinct from those of earlier processes of this
+    // conductor.
     let first_transfer = identity.starts.0 << 32;
     let lease = Arc::new(LeaderLease::new(timing.election_max, env.clone()));
     let peers = Peers::new(dialer.clone(), first_transfer, lease.clone());
@@ -183,7 +190,7 @@ pub(crate) async fn assemble(
     };
     let log_store = LogStore::new(log, store.clone());
     let core = Raft::new(local.id, config, peers.clone(), log_store, state_machine);
-    // Every random draw of the core comes from this seed.
+    // All randomness in openraft derives from this seed.
     let started = Runtime::scope(env.entropy.next_u64(), core).await;
     let raft = match started {
         Ok(raft) => raft,
@@ -246,14 +253,15 @@ pub(crate) async fn assemble(
 }
 
 impl Cluster {
-    /// As one of these founders, writes the first membership, unless that has been done; then, if this is the only voter,
-    /// begins at once.
+    /// If `founders` is not empty, writes the initial membership unless it exists. Then starts an
+    /// election at once if this member is the only voter.
     async fn found(&self, founders: BTreeMap<RaftId, Member>) -> Result<(), ClusterError> {
         let raft = self.raft();
         let core = |attempt: &'static str, detail: String| ClusterError::Core { attempt, detail };
         if !founders.is_empty() {
             match raft.initialize(founders).await {
-                // `NotAllowed`: it has been done in an earlier life, or a fellow founder was faster.
+                // `NotAllowed`: an earlier process has initialized the log, or another founder was
+                // faster.
                 Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
                 Err(error) => return Err(core("write the first membership", error.to_string())),
             }
@@ -263,10 +271,11 @@ impl Cluster {
             .await
             .map_err(|error| core("start", error.to_string()))?;
         if !initialized {
-            // A newcomer learns of everybody, itself included, from the leader.
+            // A new member receives the membership, including itself, from the leader.
             return Ok(());
         }
-        // The figures follow the core's state; whoever gets this member may rely on its knowing its peers.
+        // The metrics lag behind the Raft state. Wait for the membership to appear in them, because
+        // callers rely on it.
         let mut metrics = raft.metrics();
         let alone = loop {
             let voters: Vec<RaftId> = {

@@ -1,12 +1,15 @@
-//! Backups: the replicated state at one log entry as one stream of checksummed frames, and the store made of one.
+//! Backups: writes the replicated state at one log index as a stream of checksummed frames, and
+//! restores a store from such a stream.
 //!
-//! ```text
-//! head   which cluster, up to which log entry, when
-//! part   some records …
-//! end    how many parts and records there were, and a checksum over all of them
-//! ```
-//! A restored cluster is another cluster: it has an id of its own, and a member of an id that the old one never gave.
-//! Its log goes on behind the entry of the backup, so nothing numbered by the log is numbered twice.
+//! A backup consists of these frames:
+//!
+//! - `Head`: the cluster, the last log entry included, and the time
+//! - any number of `Part` frames with the records
+//! - `End`: the numbers of parts and records, and a checksum over all records
+//!
+//! A restored cluster is a new cluster: it has a new id, and its member has an id that the old
+//! cluster never assigned. Its log continues after the last entry of the backup, so no number
+//! derived from a log index is reused.
 
 use crate::codec::blob::Blob;
 use crate::codec::raft::LogIdRec;
@@ -29,26 +32,28 @@ use std::io::Read;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Bytes of records in one part, unless a single record is larger: a part takes about a millisecond to make.
+/// Bytes of records in one part, unless a single record is larger: a part takes about a millisecond
+/// to make.
 const PART_BYTES: usize = 256 << 10;
 
 /// A frame of a backup.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum BackupRec {
-    /// Comes first.
+    /// The first frame.
     Head {
-        /// The cluster.
+        /// The id of the cluster that was backed up.
         cluster: Uuid,
         /// The last entry that the records include.
         last_applied: Option<LogIdRec>,
-        /// When it was taken, by the clock of the member that took it; a label.
+        /// When the backup was taken, by the wall clock of the member that took it. Informational
+        /// only.
         at_ms: u64,
         /// The host that took it.
         host: String,
     },
     /// Records, each a frame of [`Schema::STATE_RECORD`], encrypted if there are keys.
     Part(Vec<Blob>),
-    /// Comes last.
+    /// The last frame.
     End {
         /// How many parts there were.
         parts: u64,
@@ -59,9 +64,9 @@ pub enum BackupRec {
     },
 }
 
-// --- Taking -------------------------------------------------------------------------------------------
+// --- Taking --------------------------------------------------------------------------------------
 
-/// A backup while it is written: an iterator over the bytes of its frames.
+/// A backup in progress: an iterator over its encoded frames.
 pub struct Backup {
     head: Option<BackupRec>,
     records: Box<dyn Iterator<Item = Stored> + Send>,
@@ -72,7 +77,8 @@ pub struct Backup {
     ended: bool,
 }
 
-/// What records in a backup are bound to, as those in the store are to their keys.
+/// The associated data for encrypting records in a backup. In the store, the key of each record has
+/// this role.
 const PLACE: &[u8] = b"backup";
 
 impl Backup {
@@ -138,7 +144,7 @@ impl Backup {
 impl Iterator for Backup {
     type Item = Vec<u8>;
 
-    /// Ends early, and so without its last frame, if a record cannot be written.
+    /// If a record cannot be encoded, the iterator ends without the `End` frame.
     fn next(&mut self) -> Option<Vec<u8>> {
         if self.ended {
             return None;
@@ -170,22 +176,22 @@ impl Cluster {
     }
 }
 
-// --- Restoring ----------------------------------------------------------------------------------------
+// --- Restoring -----------------------------------------------------------------------------------
 
-/// What was restored.
+/// The summary of a restore.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Restored {
     /// The new cluster.
     pub cluster: Uuid,
-    /// Its only member.
+    /// The only member of the new cluster.
     pub conductor: ConductorId,
     /// The cluster that the backup was taken of.
     pub of: Uuid,
-    /// The last log entry in it.
+    /// The index of the last log entry in the backup.
     pub index: LogIndex,
-    /// Nodes in it.
+    /// The number of nodes in the backup.
     pub nodes: u64,
-    /// The host that took it.
+    /// The host that took the backup.
     pub by: String,
 }
 
@@ -247,7 +253,8 @@ fn read(mut from: impl Read, keys: &Keys) -> Result<Content, BackupError> {
     if from.read(&mut rest).map_err(BackupError::Read)? != 0 {
         return damaged("something follows its end");
     }
-    // The old cluster's conductors and their drains are not this one's, and what the compute service was to be told is out of date.
+    // The conductors and drains of the old cluster do not apply to the new cluster, and its pending
+    // power events are out of date.
     let records = records.into_iter().filter_map(|record| match record {
         Stored::Conductor(..) | Stored::Drained(_) | Stored::Outbox(_) => None,
         Stored::Node(mut node) => {
@@ -265,10 +272,11 @@ fn read(mut from: impl Read, keys: &Keys) -> Result<Content, BackupError> {
 }
 
 impl Cluster {
-    /// Makes a new cluster of one member from a backup, in an empty storage. The next start begins it.
+    /// Creates a new single-member cluster from a backup, in an empty storage. The cluster runs
+    /// from the next start on.
     ///
     /// # Errors
-    /// [`ClusterError::Backup`], [`ClusterError::NotEmpty`], or what opening a storage fails with.
+    /// [`ClusterError::Backup`], [`ClusterError::NotEmpty`], or an error from opening the storage.
     pub async fn restore(
         options: Options,
         env: Env,

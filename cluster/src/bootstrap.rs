@@ -1,6 +1,8 @@
-//! How founders agree on a new cluster: only when all that are listed have shown each other the number that their data directory
-//! drew ([`Founder::seat`]); the cluster's id is made of these numbers. So a founder that lost its disk draws another
-//! number, is none of that cluster's founders, can neither found it again nor vote twice, and joins it under a new id.
+//! Bootstraps a new cluster. The founders (the conductors listed as initial members) create it only
+//! after all have exchanged the random number stored in their data directories ([`Founder::seat`]);
+//! the cluster id is derived from these numbers. A founder that loses its disk gets a new number
+//! and no longer counts as a founder. It can neither create the cluster again nor vote twice, and
+//! joins under a new id.
 
 use crate::codec::peer::{
     Card, Founder, Hello, Process, Purpose, Refusal, Request, Response, Welcome,
@@ -21,23 +23,25 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-/// Between two rounds of founders looking for each other.
+/// Delay between two rounds of polling the other founders.
 const FOUNDERS_PAUSE: Duration = Duration::from_millis(200);
 
-/// Rounds between two reports of who is missing: five seconds. The first comes after one, since nobody starts at the same moment.
+/// Rounds between two warnings about missing founders: five seconds. The first warning comes after
+/// one second, because founders never start at the same moment.
 const REPORT_EVERY: u32 = 25;
 const FIRST_REPORT: u32 = 5;
 
-/// Names the clusters that founders agree on.
+/// The UUID namespace for the ids of bootstrapped clusters.
 const NAMESPACE: Uuid = Uuid::from_u128(0x6261_746f_6e00_4000_8000_636c_7573_7465);
 
-/// What came of a look at all founders.
+/// The result of polling all founders: the cluster is founded, or it already exists without this
+/// conductor.
 enum Verdict {
     Founded(Uuid, BTreeMap<RaftId, Founder>),
     Stands,
 }
 
-/// The same founders with the same seats make the same cluster.
+/// Derives the cluster id from the ids and `seat` numbers of the founders.
 pub(crate) fn named_by(founders: &BTreeMap<RaftId, Founder>) -> Uuid {
     let names: Vec<String> = founders
         .iter()
@@ -46,7 +50,8 @@ pub(crate) fn named_by(founders: &BTreeMap<RaftId, Founder>) -> Uuid {
     Uuid::new_v5(&NAMESPACE, names.join(",").as_bytes())
 }
 
-/// Answers while no cluster stands: shows the card to whoever looks.
+/// Handles peer requests before the cluster exists: responds to `Request::Look` with this founder's
+/// `FounderInfo`.
 struct Porch(Card);
 
 impl Answer for Porch {
@@ -77,8 +82,8 @@ impl Answer for Porch {
     }
 }
 
-/// Waits until all founders are there and agrees with them on who `me` is; `None` if the cluster stands already without it.
-/// The listener comes back.
+/// Waits until all founders are running, and returns the identity that `me` has in the new cluster,
+/// or `None` if the cluster already exists without `me`. Also returns the listener.
 pub(crate) async fn agree(
     transport: Arc<dyn Transport>,
     first: &FirstMembers,
@@ -145,7 +150,7 @@ pub(crate) async fn agree(
     Ok((founded, listener))
 }
 
-/// Looks at everybody once. Without a verdict: who is missing, and why.
+/// Polls every other founder once. The error lists the founders that are missing, with the reasons.
 async fn round(
     first: &FirstMembers,
     card: &Card,

@@ -1,4 +1,4 @@
-//! What conductors ask each other over the cluster's connections: [`Peers`].
+//! Implements [`Peers`]: requests between conductors over the cluster's connections.
 
 use crate::codec::peer::{
     PeerQuestion, Purpose, Request, Response, decode_message, encode_message,

@@ -1,4 +1,4 @@
-//! What starting and changing a cluster can fail with.
+//! The errors of starting a member and of changing the cluster.
 
 use crate::codec::CodecError;
 use crate::identity::IdentityError;
@@ -9,22 +9,23 @@ use std::io;
 use std::path::PathBuf;
 use uuid::Uuid;
 
-/// Why a member could not be started, or a change of the cluster not be made.
+/// The reason why a member could not be started or the cluster could not be changed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// The data directory is in use, unreadable, or refused by the system.
+    /// The data directory is in use or unreadable, or an I/O operation on it failed.
     #[error(transparent)]
     DataDir(#[from] IdentityError),
-    /// The store cannot be opened, for a reason that may pass.
+    /// The store cannot be opened, for a reason that may be temporary.
     #[error("the store in {} cannot be opened; nothing was changed, and the next start tries again", dir.display())]
     Store {
-        /// Where it is.
+        /// The data directory.
         dir: PathBuf,
-        /// Why.
+        /// The error of the storage engine.
         #[source]
         source: KvError,
     },
-    /// The store is damaged, missing, old, or another one's, and the other members could not rebuild it (yet).
+    /// The store is damaged, missing, outdated or belongs to another conductor, and the other
+    /// members could not rebuild it yet.
     #[error(
         "the data in {} cannot be used: {detail}. Nothing was changed. Start a majority of the other conductors, then \
          start this one again: it gets the current data from them. If this is the only conductor, move its data \
@@ -32,12 +33,12 @@ pub enum ClusterError {
         dir.display()
     )]
     Unusable {
-        /// Where it is.
+        /// The data directory.
         dir: PathBuf,
         /// What is wrong with it.
         detail: String,
     },
-    /// The cluster goes on without changes that this member had applied.
+    /// The leader's log lacks entries that this member had applied.
     #[error(
         "the cluster has lost changes that this conductor had confirmed; they may exist only in {}. Keep this \
          directory, and follow the runbook `overruled`. To start this conductor again, move its data directory away \
@@ -45,16 +46,17 @@ pub enum ClusterError {
         dir.display()
     )]
     Overruled {
-        /// Where they are.
+        /// The data directory, which may hold the only copy of these entries.
         dir: PathBuf,
     },
-    /// The storage holds no identity and none was given.
+    /// The storage has no identity, and the options give no way to found or join a cluster.
     #[error(
         "this conductor is not a member of a cluster; create one with `baton cluster init`, or join one with `baton \
          cluster join`"
     )]
     NotAMember,
-    /// The data directory belonged to a cluster, its store is gone, and nobody else is known there.
+    /// The data directory belonged to a cluster, but its store is missing and it lists no other
+    /// member.
     #[error(
         "the data directory {} belongs to cluster {cluster}, but its data is missing, and no other member is known. \
          Restore a backup with `baton cluster restore`. To start without the old records, empty the directory",
@@ -72,22 +74,22 @@ pub enum ClusterError {
          {configured}. Restore the old name, or run `baton cluster leave` and join again with the new name"
     )]
     OtherHost {
-        /// Whose directory it is.
+        /// The conductor that owns the directory.
         conductor: ConductorId,
         /// The name in the directory.
         made_for: String,
         /// The name in the options.
         configured: String,
     },
-    /// Another process is this conductor.
+    /// Another process is already running as this conductor.
     #[error(
         "conductor {conductor} is already running at {address}; this process uses a copy of its data directory. To add \
          a conductor, use an empty data directory and a different host name"
     )]
     Twice {
-        /// Which.
+        /// The id of the conductor.
         conductor: ConductorId,
-        /// Where the other one answers.
+        /// The address of the other process.
         address: String,
     },
     /// The storage has an identity already.
@@ -98,9 +100,9 @@ pub enum ClusterError {
     NotEmpty {
         /// The directory.
         dir: PathBuf,
-        /// Who.
+        /// The conductor that owns the directory.
         conductor: ConductorId,
-        /// Of which cluster.
+        /// The cluster of that conductor.
         cluster: Uuid,
     },
     /// The storage belongs to another cluster than the one to be founded.
@@ -108,15 +110,15 @@ pub enum ClusterError {
         "this conductor's data belongs to cluster {found}, not to {wanted}; give it an empty data directory"
     )]
     OtherCluster {
-        /// The one in the storage.
+        /// The cluster id in the storage.
         found: Uuid,
-        /// The one in the options.
+        /// The cluster id in the options.
         wanted: Uuid,
     },
     /// The options contradict each other.
     #[error("the cluster options are wrong: {detail}")]
     Options {
-        /// What contradicts what.
+        /// A description of the conflict.
         detail: String,
     },
     /// The listening address cannot be used.
@@ -124,37 +126,38 @@ pub enum ClusterError {
     Listen {
         /// The address.
         address: String,
-        /// The system's answer.
+        /// The error from the operating system.
         #[source]
         source: io::Error,
     },
-    /// The consensus core refused or failed.
+    /// openraft refused an operation or failed.
     #[error("the consensus core could not {attempt}: {detail}")]
     Core {
-        /// What was being done.
+        /// The operation that failed.
         attempt: &'static str,
-        /// Its words.
+        /// The error message.
         detail: String,
     },
     /// The cluster refused a change of its membership.
     #[error("the cluster refused the change: {detail}")]
     Refused {
-        /// Its words.
+        /// The reason for the refusal.
         detail: String,
     },
     /// A backup cannot be restored.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// No leader took the change in time; it may or may not have been made. `baton cluster status` shows.
+    /// No leader confirmed the change in time. It may or may not have been made;
+    /// `baton cluster status` shows which.
     #[error("the cluster did not confirm the change in time: {detail}")]
     Unconfirmed {
-        /// The last thing tried.
+        /// The error of the last attempt.
         detail: String,
     },
 }
 
 impl ClusterError {
-    /// Whether somebody has to change something before another start can succeed.
+    /// Whether an operator has to intervene before another start can succeed.
     #[must_use]
     pub const fn needs_operator(&self) -> bool {
         matches!(
@@ -183,10 +186,10 @@ pub enum BackupError {
     /// The file cannot be read to its end.
     #[error("could not read the backup: it is incomplete, or the disk has an error")]
     Read(#[source] io::Error),
-    /// It is not what was written.
+    /// The backup is corrupt or has the wrong format.
     #[error("this is not a valid backup: {0}")]
     Damaged(String),
-    /// It is encrypted, and the key is not here.
+    /// The backup is encrypted with a key that this conductor does not have.
     #[error(transparent)]
     Key(#[from] KeyError),
     /// The new store could not be written.

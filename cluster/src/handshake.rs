@@ -1,5 +1,6 @@
-//! Whom this member talks to. The first message of a connection says who calls. Who is no member may only ask to join, and of two
-//! processes of one conductor the one that has the place is heard.
+//! Decides which peer connections this member accepts, from the `Hello` that identifies the caller.
+//! A non-member may only join. Of two processes of one conductor, only the established process is
+//! accepted.
 
 use crate::answers::Answers;
 use crate::codec::peer::{Hello, Purpose, Refusal, Request, Response, Welcome};
@@ -18,7 +19,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 impl Answers {
-    /// Whether a caller may be who it says, as far as this member knows the members.
+    /// Checks the caller's id and host name against the membership known to this member.
     fn check_member(&self, hello: &Hello) -> Result<(), String> {
         let Some(raft) = self.raft.get() else {
             return Ok(());
@@ -34,12 +35,12 @@ impl Answers {
                 "conductor {} is no member of the cluster",
                 hello.from
             )),
-            // A member that lags may not know its newest fellows.
+            // A lagging follower may not know the newest members yet.
             Some(_) | None => Ok(()),
         }
     }
 
-    /// Why not to talk to this caller; `None` if it is whom it says it is.
+    /// Returns the reason to refuse this caller, or `None` to accept it.
     async fn objection(&self, hello: &Hello) -> Option<Denied> {
         let never = |reason: String| {
             Some(Denied {
@@ -92,7 +93,7 @@ impl Answers {
         if let Err(reason) = self.check_member(hello) {
             return never(reason);
         }
-        // It has joined this cluster since.
+        // A host that called from another cluster earlier has now joined this cluster.
         self.intruder
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -100,7 +101,8 @@ impl Answers {
         match self.lives.greet(hello.from, hello.process) {
             Handshake::Heard => None,
             Handshake::Refused(denied) => {
-                // If the true one runs, starting this one again does not help.
+                // If the established process is still running, restarting the caller does not help,
+                // so prefer `Twin`.
                 let found = self.at_its_address(hello.from).await;
                 let judged = found.judge(hello.from, hello.process.life, Duration::ZERO);
                 let twin = judged.err().filter(|one| one.refusal == Refusal::Twin);
@@ -115,11 +117,11 @@ impl Answers {
         }
     }
 
-    /// Sees who is at the address of a conductor.
+    /// Probes the registered address of conductor `id` to find out which process runs there.
     async fn at_its_address(&self, id: RaftId) -> Found {
         let address = self.raft.get().and_then(|raft| address_of(raft, id));
         let Some(address) = address else {
-            // It is no member yet, or not known here.
+            // The conductor is not a member yet, or not in the local membership.
             return Found::Nothing;
         };
         let join_client = JoinClient::new(self.peers.transport(), &self.host);
@@ -128,8 +130,8 @@ impl Answers {
         found
     }
 
-    /// Whether this member can tell which process of conductor `id` is the true one: as the leader, or because it follows
-    /// that very conductor.
+    /// Whether this member may decide which process of conductor `id` is the legitimate process: it
+    /// is the leader, or `id` is its leader.
     fn can_tell(&self, id: RaftId) -> bool {
         self.raft.get().is_some_and(|raft| {
             let metrics = raft.metrics();

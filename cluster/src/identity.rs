@@ -1,16 +1,19 @@
-//! Who this conductor is, as written in its data directory, and the lock that keeps a second process out of it.
+//! The identity of this conductor as stored in its data directory, and the lock that keeps a second
+//! process out of that directory.
 //!
-//! ```text
-//! <data>/LOCK          held while a process runs
-//! <data>/member.json   cluster, conductor, host name, count of starts, anchor of the store
-//! <data>/seat.json     the number that this directory drew before a cluster was founded
-//! <data>/peers.json    the cluster and where its members were last found; outlives a damaged store
-//! <data>/store/        log and state
-//! <data>/damaged-…/    a store that could not be used any more, with the identity that went with it
-//! ```
-//! The one invariant: an identity without its store, or with one that is damaged, old or not its own, never votes. Its
-//! vote may be lost, and it could vote twice. Both are moved aside once the other members can rebuild the conductor,
-//! which joins again as a new member.
+//! The directory contains:
+//!
+//! - `LOCK`: locked while a process runs
+//! - `member.json`: cluster id, conductor id, host name, start count, and the anchor of the store
+//! - `seat.json`: the random number generated for this directory before a cluster was founded
+//! - `peers.json`: the cluster id and the last known member addresses; survives a damaged store
+//! - `store/`: the Raft log and the replicated state
+//! - `damaged-…/`: an unusable store, with its identity
+//!
+//! Invariant: a conductor never votes if its store is missing, damaged, outdated or belongs to
+//! another identity, because its stored vote may be lost and it could vote twice. Store and
+//! identity are moved aside once the other members can rebuild the conductor, which then joins as a
+//! new member.
 
 use crate::codec::peer::Founder;
 use crate::kv::sled::sync_dir;
@@ -28,7 +31,7 @@ use uuid::Uuid;
 /// The format of `member.json`.
 const FORMAT: u32 = 1;
 
-/// Attempts to take the lock: half a second, for a predecessor that is just ending.
+/// Attempts to take the lock: half a second in total, for a previous process that is just exiting.
 const LOCK_ATTEMPTS: u32 = 25;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
@@ -38,16 +41,16 @@ const PRIVATE: u32 = 0o700;
 const LOCK_FILE: &str = "LOCK";
 const IDENTITY_FILE: &str = "member.json";
 const STORE_DIR: &str = "store";
-/// The store as it was before a start that was killed; see [`crate::kv::safety_copy`].
+/// The copy of the store from before a start that was killed; see [`crate::kv::safety_copy`].
 const COPY_DIR: &str = "store.before";
 const SEAT_FILE: &str = "seat.json";
 const PEERS_FILE: &str = "peers.json";
 
-/// The word for data of a conductor that left its cluster.
+/// The directory name prefix for the data of a conductor that has left its cluster.
 pub const LEFT: &str = "left";
 
-/// The content of `member.json`. Earlier versions refuse a field that they do not know, so a new one is left out while it has its
-/// default, as those at the end.
+/// The content of `member.json`. Earlier versions reject unknown fields, so a new field must be
+/// omitted while it has its default value, like the last fields here.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
@@ -55,33 +58,37 @@ pub struct Identity {
     pub format: u32,
     /// The cluster.
     pub cluster: Uuid,
-    /// This conductor. Never given to another, nor to this one again after its disk was lost.
+    /// The id of this conductor. It is never reused, not even for the same host after a disk loss.
     pub conductor: ConductorId,
-    /// The host name it was made with.
+    /// The host name at the time the identity was created.
     pub host_name: String,
-    /// How often it was started.
+    /// How often the conductor was started.
     pub starts: StartCount,
-    /// Found again in the store, or it is not the same store.
+    /// A number that is also written into the store. A mismatch shows that the store was emptied or
+    /// replaced.
     pub anchor: u64,
-    /// Who founded the cluster, if this conductor was among them and they agreed on it among themselves.
+    /// The founders of the cluster, if this conductor was one of them and they bootstrapped it
+    /// together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub founders: BTreeMap<RaftId, Founder>,
-    /// Set once this member must not take part any more.
+    /// Set once this member must no longer participate in Raft.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retired: Option<Retired>,
 }
 
-/// Why a member must not vote or lead any more, over any number of restarts.
+/// The reason why a member must no longer vote or lead, even after restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retired {
-    /// Its data is a copy, older than what this conductor has told the others. They rebuild it.
+    /// The data is a copy that is older than what this conductor has acknowledged to its peers. The
+    /// peers rebuild it.
     Outdated,
-    /// The cluster goes on without changes that this member had applied. They may be nowhere else, so an operator decides.
+    /// The leader's log lacks entries that this member had applied. They may exist nowhere else, so
+    /// an operator must decide.
     Overruled,
 }
 
-/// The cluster that a data directory belonged to, and where its members were last found.
+/// The cluster that a data directory belonged to, and the last known addresses of its members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownPeers {
@@ -111,7 +118,7 @@ impl Identity {
 /// What is wrong with a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// Another process runs on it.
+    /// Another process holds the lock of the directory.
     #[error(
         "the data directory {} is in use by another process; stop it, or give this conductor a directory of its own",
         dir.display()
@@ -120,18 +127,18 @@ pub enum IdentityError {
         /// The directory.
         dir: PathBuf,
     },
-    /// The system refused.
+    /// An I/O operation failed.
     #[error("could not {attempt} in the data directory {}", dir.display())]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         attempt: &'static str,
         /// The directory.
         dir: PathBuf,
-        /// The system's answer.
+        /// The error from the operating system.
         #[source]
         source: io::Error,
     },
-    /// The file is not one of ours.
+    /// A file is corrupt or has an unknown format.
     #[error("{} is unreadable: {detail}", path.display())]
     Unreadable {
         /// The file.
@@ -231,7 +238,7 @@ impl DataDir {
         }
     }
 
-    /// Writes the identity: durable, and whole or not at all.
+    /// Writes the identity durably and atomically.
     ///
     /// # Errors
     /// [`IdentityError::Io`].
@@ -256,7 +263,8 @@ impl DataDir {
         self.sync()
     }
 
-    /// The number that tells this directory from one that takes its place; `draw` makes one the first time.
+    /// Returns the random number that distinguishes this directory from a replacement. The first
+    /// call creates it with `generate`.
     ///
     /// # Errors
     /// [`IdentityError`].
@@ -269,7 +277,7 @@ impl DataDir {
         Ok(seat)
     }
 
-    /// Where the members of this directory's cluster were last found.
+    /// Returns the last known addresses of the other members.
     ///
     /// # Errors
     /// [`IdentityError`].
@@ -277,7 +285,7 @@ impl DataDir {
         self.read_json(PEERS_FILE, "read peers.json")
     }
 
-    /// Notes where the members are.
+    /// Stores the addresses of the other members.
     ///
     /// # Errors
     /// [`IdentityError::Io`].
@@ -308,10 +316,10 @@ impl DataDir {
         sync_dir(&self.dir).map_err(|error| self.io("sync")(io::Error::other(error)))
     }
 
-    /// Whether there is a store, or a copy that the next start would put in its place.
+    /// Whether there is a store, or a safety copy that the next start would restore.
     ///
     /// # Errors
-    /// [`IdentityError::Io`] if the system does not tell.
+    /// [`IdentityError::Io`] if the check fails.
     pub fn has_store(&self) -> Result<bool, IdentityError> {
         for name in [STORE_DIR, COPY_DIR] {
             let found = self.dir.join(name).try_exists();
@@ -322,8 +330,8 @@ impl DataDir {
         Ok(false)
     }
 
-    /// Moves the store and its identity aside, together, and returns where they are now; `word` says why. Nothing is
-    /// deleted.
+    /// Moves the store and its identity into a new subdirectory whose name starts with `prefix`,
+    /// and returns its path. Nothing is deleted.
     ///
     /// # Errors
     /// [`IdentityError::Io`].
@@ -336,7 +344,8 @@ impl DataDir {
             .find(|path| !path.exists())
             .unwrap_or_else(|| self.dir.join(word));
         fs::create_dir(&aside).map_err(self.io("create a directory"))?;
-        // Where the others are is worth knowing after damage, and nothing to a conductor that left.
+        // After damage, the peer addresses are needed to rejoin. A conductor that has left does not
+        // need them.
         let also = (word == LEFT).then_some(PEERS_FILE);
         // The copy first: a new member must never start with it.
         for name in [COPY_DIR, IDENTITY_FILE, STORE_DIR, SEAT_FILE]
@@ -355,8 +364,8 @@ impl DataDir {
     }
 }
 
-/// Closes a data directory to other users of the machine. That it cannot be closed is no reason not to start: it may be on a
-/// file system without permissions, or belong to root.
+/// Removes the permissions of other users from a data directory. A failure is only logged, because
+/// the directory may be on a file system without permissions, or belong to root.
 fn keep_private(dir: &Path) {
     let mode = match fs::metadata(dir) {
         Ok(metadata) => metadata.permissions().mode() & 0o777,

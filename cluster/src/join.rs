@@ -1,5 +1,5 @@
-//! Talks to conductors as somebody who is no member: looks around, reserves an id, asks to be admitted. `start.rs` decides
-//! when, and `membership/admit.rs` is the side of the leader.
+//! The client side of joining: discovers members, reserves an id and requests admission, as a
+//! non-member. `start.rs` decides when to join, and `membership/admit.rs` is the leader's side.
 
 use crate::codec::peer::{Card, NotDone, Process, Purpose, Request, Response, Standing};
 use crate::error::ClusterError;
@@ -17,10 +17,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-/// How long one conductor may take to answer somebody who looks around.
+/// Timeout of a discovery request (`Request::Look`).
 const LOOK_LIMIT: Duration = Duration::from_secs(2);
 
-/// How long it may take to be let in somewhere: a round trip, and one lost packet.
+/// Timeout for opening a TCP connection: enough for a round trip and one lost packet.
 const KNOCK_LIMIT: Duration = Duration::from_millis(1500);
 
 /// How long one member may take to admit a newcomer: the leader writes one or two entries for it.
@@ -29,7 +29,7 @@ const ADMIT_LIMIT: Duration = Duration::from_secs(15);
 /// Pause between two rounds over all addresses; an election takes about a second.
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
 
-/// See the module. Ends its connections when it is closed.
+/// A client that calls other conductors as a non-member. `close` ends its connections.
 pub(crate) struct JoinClient {
     dialer: Arc<Dialer>,
 }
@@ -70,7 +70,8 @@ impl JoinClient {
         link.ask(request, limit).await
     }
 
-    /// Who answers at `address`. A founder shows its card.
+    /// Asks the conductor at `address` to identify itself. A founder passes its own `FounderInfo`
+    /// as `card`.
     pub(crate) async fn look(&self, address: &str, card: Option<&Card>) -> Result<Seen, String> {
         let request = Request::Look(card.cloned());
         match self.ask(address, &request, LOOK_LIMIT).await {
@@ -81,7 +82,7 @@ impl JoinClient {
         }
     }
 
-    /// Which process of conductor `id` of `cluster` is at `address`.
+    /// Probes which process of conductor `id` of `cluster`, if any, runs at `address`.
     pub(crate) async fn find(&self, address: &str, cluster: Uuid, id: RaftId) -> Found {
         let knock = self.dialer.transport.knock(address);
         match tokio::time::timeout(KNOCK_LIMIT, knock).await {
@@ -166,7 +167,7 @@ impl JoinClient {
     }
 }
 
-/// Who answered.
+/// The response to a discovery request: from a founder before the cluster exists, or from a member.
 pub(crate) enum Seen {
     Founder(Card),
     Member(Standing),

@@ -1,8 +1,9 @@
-//! Keys that encrypt what is kept on disk: the store and backups.
+//! The keys for encryption at rest, of the store and of backups.
 //!
-//! The records hold passwords of BMCs and tokens of deploy agents. Every value is encrypted as a whole, with XChaCha20-Poly1305
-//! and a random nonce, and bound to its place, so that no value can stand in for another one. The first key encrypts; all of
-//! them decrypt, so a new key takes the place of an old one without a pause.
+//! The records contain BMC passwords and tokens of deploy agents. Each value is encrypted as a
+//! whole with XChaCha20-Poly1305 and a random nonce. Its storage key is the associated data, so
+//! that values cannot be swapped. The first key encrypts and all keys decrypt, so keys can be
+//! rotated without downtime.
 
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
@@ -13,12 +14,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Begins every encrypted value. Frames begin otherwise.
+/// The prefix of every encrypted value. It differs from the magic of a plain frame.
 const MAGIC: [u8; 4] = *b"\0bk1";
 const ID_LEN: usize = 4;
 const NONCE_LEN: usize = 24;
 const KEY_LEN: usize = 32;
-/// An extra byte or two for what the store adds.
+/// Spare capacity for the chunk count that the store appends.
 const SPARE: usize = 2;
 
 /// Why keys or a value cannot be used.
@@ -27,34 +28,35 @@ pub enum KeyError {
     /// The file with the keys cannot be read.
     #[error("could not read the encryption keys in {}", path.display())]
     File {
-        /// Which.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The error from the operating system.
         #[source]
         source: io::Error,
     },
-    /// It holds none: nothing would be encrypted, and nobody would notice.
+    /// The file contains no key. This is an error, because otherwise nothing would be encrypted and
+    /// nobody would notice.
     #[error("there is no encryption key in the file; `baton cluster key` prints a new one")]
     Empty,
-    /// It holds something else.
+    /// A line of the file is not a valid key.
     #[error(
         "line {line} of the encryption keys is no key; `baton cluster key` prints a new one, with {} hexadecimal digits",
         KEY_LEN * 2
     )]
     NoKey {
-        /// Counted from 1.
+        /// The line number, from 1.
         line: usize,
     },
-    /// The value was encrypted with a key that is not here.
+    /// The value was encrypted with a key that this conductor does not have.
     #[error(
         "the data is encrypted with the key {id}, which this conductor does not have; add it to the file in `[cluster] \
          encryption_key_file`"
     )]
     Missing {
-        /// What the key is known by.
+        /// The id of the missing key.
         id: String,
     },
-    /// The value was changed, or belongs elsewhere.
+    /// Authentication failed: the value was modified, or was stored under another storage key.
     #[error("an encrypted value was changed after it had been written")]
     Changed,
 }
@@ -76,7 +78,7 @@ impl fmt::Debug for Keys {
     }
 }
 
-/// A new key, as it is written into the file.
+/// Generates a random key, in the format of the key file.
 #[must_use]
 pub fn new_key() -> String {
     HEXLOWER.encode(&rand::random::<[u8; KEY_LEN]>())
@@ -113,7 +115,8 @@ impl Keys {
             let key = key.and_then(|key| <[u8; KEY_LEN]>::try_from(key).ok());
             let key = key.ok_or(KeyError::NoKey { line: number + 1 })?;
             let cipher = XChaCha20Poly1305::new(&Key::from(key));
-            // What a key encrypts to at a place and with a nonce that nothing else uses tells nothing about it.
+            // The key id is the start of a fixed ciphertext. Its nonce is used for nothing else, so
+            // the id reveals nothing about the key.
             let mark = cipher.encrypt(&XNonce::from([0; NONCE_LEN]), &b"id"[..]);
             let mut id = [0; ID_LEN];
             id.copy_from_slice(&mark.map_err(|_| KeyError::Changed)?[..ID_LEN]);
@@ -125,7 +128,8 @@ impl Keys {
         Ok(Self(keys.into()))
     }
 
-    /// Encrypts a value that is kept at `place`.
+    /// Encrypts `value` with the associated data `aad`, which is its storage key. Without keys,
+    /// returns it unchanged.
     pub(crate) fn seal(&self, place: &[u8], value: Vec<u8>) -> Result<Vec<u8>, KeyError> {
         let Some(key) = self.0.first() else {
             return Ok(value);
@@ -148,7 +152,8 @@ impl Keys {
         Ok(bytes)
     }
 
-    /// Decrypts what [`Keys::seal`] made, with this or an earlier first key, or with none.
+    /// Decrypts a value from [`Keys::seal`] with the key that it names. An unencrypted value is
+    /// returned unchanged.
     pub(crate) fn open<'a>(
         &self,
         place: &[u8],
@@ -173,7 +178,7 @@ impl Keys {
         opened.map(Into::into).map_err(|_| KeyError::Changed)
     }
 
-    /// Whether a value is kept as it would be written now.
+    /// Whether the value is encrypted with the first key, or is unencrypted if there are no keys.
     pub(crate) fn is_current(&self, bytes: &[u8]) -> bool {
         let sealed_with = bytes
             .strip_prefix(&MAGIC)

@@ -1,24 +1,28 @@
-//! The leader's lease, as voters keep it: for an election timeout after it heard from a leader, a voter elects nobody else.
+//! The leader lease from the voters' side: for one election timeout after a message from the
+//! leader, a voter votes for no other candidate.
 //!
-//! A new leader builds on that: its majority heard nothing from the leader before for a whole lease, so that leader has
-//! proved nothing to anybody since (`crate::sessions`). Two kinds of voter cannot vouch for it: one that was asked to
-//! elect the leader's own choice, which openraft lets it do at once, and one that has just started and does not know whom
-//! the process before it heard. Each answer to a candidate says whether its voter kept the lease.
+//! A new leader relies on this: its quorum had no contact with the previous leader for a whole
+//! lease period, so the previous leader cannot have confirmed its leadership during that time (see
+//! `crate::sessions`). Two kinds of voter cannot guarantee this: a voter in a leadership transfer,
+//! for which openraft votes immediately, and a voter that has just restarted and does not know when
+//! its previous process last heard from a leader. Each vote response therefore states whether the
+//! voter kept the lease.
 
 use baton_model::env::{Env, Mono};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// What this member knows of its own promises as a voter, and of those of the voters that elected it.
+/// Tracks whether this member, and the voters that elected it, have honoured the leader lease.
 pub(crate) struct LeaderLease {
     period: Duration,
     env: Env,
-    /// When a promise was last known not to have been kept.
+    /// The last time at which the lease is known to have been waived.
     waived: AtomicU64,
 }
 
 impl LeaderLease {
-    /// The lease of a process that starts now, and so has waived whatever the one before it promised.
+    /// Creates the lease for a starting process. It begins as waived, because the promises of the
+    /// previous process are unknown.
     pub(crate) fn new(period: Duration, env: Env) -> Self {
         let waived = AtomicU64::new(env.clock.now().0);
         Self {
@@ -33,14 +37,15 @@ impl LeaderLease {
         self.period
     }
 
-    /// Somebody elects, or helps to elect, without waiting for the lease to end.
+    /// Records that this member, or a voter that responded to it, took part in an election without
+    /// waiting for the lease to expire.
     pub(crate) fn waive(&self) {
         let now = self.env.clock.now().0;
         self.waived.fetch_max(now, Ordering::AcqRel);
     }
 
-    /// Whether the leader before can have proved nothing with this voter's help for a whole lease, if this voter has voted
-    /// for another. Who waived its lease longer ago than that stopped to answer that leader longer ago than that.
+    /// Whether the last waiver is at least one lease period old. If so, and this voter has voted
+    /// for a new leader, it has not acknowledged the previous leader for a whole lease period.
     pub(crate) fn kept(&self) -> bool {
         let waived = Mono(self.waived.load(Ordering::Acquire));
         self.env.clock.now().since(waived) >= self.period

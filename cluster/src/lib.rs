@@ -1,8 +1,9 @@
-//! The replicated core: openraft over sled, persisted formats, and the conversation between conductors.
+//! Replication: openraft over sled, the storage formats, and the peer protocol between conductors.
 //!
-//! openraft, sled and bincode are confined here. What is replicated and how a command changes it is decided in
-//! `baton_model`; this crate stores it, agrees on it with its peers, and hands it to whoever reads. The invariant
-//! everything else rests on: a proposal is acknowledged only when a majority has it on disk, fsynced.
+//! Only this crate uses openraft, sled and bincode. `baton_model` defines the replicated state and
+//! how commands change it; this crate stores the state, replicates it and provides it to readers.
+//! The central invariant: a proposal is acknowledged only after a majority has written and fsynced
+//! it.
 
 mod answers;
 mod assemble;

@@ -1,17 +1,19 @@
-//! Which cluster was restored from which. The id says it, so every member knows, and nothing else is stored: its first half counts up
-//! with each restore.
+//! Detects whether one cluster was restored from a backup of another. The first half of the cluster
+//! id is incremented with each restore, so every member can check this without further stored data.
 
 use uuid::Uuid;
 
-/// Restores in a row that are recognised. Two unrelated ids are this close once in 10^16 times.
+/// The maximum of consecutive restores that is recognised. Two unrelated ids are this close with a
+/// probability of about 1 in 10^16.
 const GENERATIONS_MAX: u64 = 1000;
 
-/// The id of a cluster that is restored from a backup of `former`.
+/// Returns the id for a cluster that is restored from a backup of `previous`.
 pub(crate) fn successor(former: Uuid, chance: u64) -> Uuid {
     Uuid::from_u64_pair(former.as_u64_pair().0.wrapping_add(1), chance)
 }
 
-/// Whether `cluster` comes from a backup of `former`, or of one of its successors.
+/// Whether `cluster` was restored from a backup of `previous`, directly or through several
+/// restores.
 pub(crate) fn replaces(cluster: Uuid, former: Uuid) -> bool {
     let generations = cluster.as_u64_pair().0.wrapping_sub(former.as_u64_pair().0);
     (1..=GENERATIONS_MAX).contains(&generations)

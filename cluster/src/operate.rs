@@ -1,4 +1,4 @@
-//! What operators do to a running cluster, from any member.
+//! The operator actions on a running cluster, available on any member.
 
 use crate::codec::peer::{MembershipChange, Request};
 use crate::error::ClusterError;
@@ -14,10 +14,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a transfer of the leadership may take: some 16 ms, and an election if it goes wrong.
+/// Timeout of a leadership transfer. It takes about 16 ms, plus an election if it fails.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(5);
 
-/// How long a leaving member asks to be removed.
+/// How long a leaving member retries the request to be removed.
 const LEAVE_LIMIT: Duration = Duration::from_secs(10);
 
 impl From<ClusterError> for ChangeError {
@@ -106,8 +106,8 @@ impl Cluster {
             .ok_or_else(|| ChangeError::Unavailable("no other conductor took over in time".into()))
     }
 
-    /// Ends when an operator wants this conductor to leave for good. Whoever runs it then stops it and calls
-    /// [`Cluster::leave`].
+    /// Waits until an operator asks this conductor to leave permanently. The caller then stops the
+    /// conductor and calls [`Cluster::leave`].
     pub async fn asked_to_leave(&self) {
         let mut leaving = self.inner().leaving.subscribe();
         if leaving.wait_for(|leaving| *leaving).await.is_err() {
@@ -115,10 +115,12 @@ impl Cluster {
         }
     }
 
-    /// Leaves for good, stops, and moves the data aside; where it is now. The conductor has ended its session before.
+    /// Leaves the cluster permanently, shuts down, and moves the data aside. Returns the new path
+    /// of the data. The conductor must have ended its session.
     ///
     /// # Errors
-    /// [`ClusterError`] if the others did not let it go in time; it has stopped all the same.
+    /// [`ClusterError`] if the removal was not confirmed in time; the member is shut down
+    /// regardless.
     pub fn leave(&self) -> BoxFuture<'_, Result<PathBuf, ClusterError>> {
         Box::pin(async move {
             if self.leader() == Some(self.conductor())

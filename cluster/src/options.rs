@@ -1,4 +1,4 @@
-//! What a cluster member is started with.
+//! The options for starting a cluster member.
 
 use crate::error::ClusterError;
 use crate::identity::KnownPeers;
@@ -19,14 +19,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The highest id that a founding member may have. Ids of later members are taken from the log's indexes above it,
-/// so that none is ever given twice.
+/// The highest id that a founding member may have. Later members get this value plus a log index,
+/// so that no id is reused.
 pub const FOUNDING_ID_MAX: u64 = 16;
 
-/// How long a proposal or read barrier is tried: an election, and the entry itself.
+/// Timeout of a proposal or read barrier: enough for an election and the commit.
 pub const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long a newcomer asks to be admitted: the session of a former process of its name is over in seconds.
+/// How long a new member retries joining. The session of a previous process with the same host name
+/// expires within seconds.
 const ENTRY_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Where log, state and identity are kept.
@@ -56,19 +57,21 @@ pub struct FirstMembers {
     pub addresses: BTreeMap<ConductorId, String>,
 }
 
-/// How a conductor without an identity comes to one.
+/// How a conductor without an identity founds or joins a cluster.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// As one of these founders; if the cluster stands already without it, as a newcomer through the others.
+    /// The founders, if this conductor is one of them. If the cluster already exists without it, it
+    /// joins through the other founders.
     pub first: Option<FirstMembers>,
-    /// As a newcomer, through these members.
+    /// The addresses of members through which to join.
     pub via: Vec<String>,
-    /// How long to ask for admission. A member of the same host name that died is down after a session's time.
+    /// How long to retry joining. A dead member with the same host name blocks the join until its
+    /// session has expired.
     pub patience: Duration,
 }
 
 impl Entry {
-    /// Everybody through whom the conductor at `own` may enter.
+    /// Returns all addresses through which this conductor can join, except its own address `own`.
     pub(crate) fn ways(&self, own: &str, known: Option<&KnownPeers>) -> Vec<String> {
         let founders = self.first.iter().flat_map(|first| first.addresses.values());
         let known = known.into_iter().flat_map(|peers| &peers.addresses);
@@ -80,19 +83,20 @@ impl Entry {
     }
 }
 
-/// How fast the cluster notices. Heartbeat below a third of the shortest election time.
+/// Raft's heartbeat and election timing. The heartbeat interval must be below a third of the
+/// minimum election timeout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Timing {
-    /// Between two heartbeats of a leader.
+    /// The interval between heartbeats of the leader.
     pub heartbeat: Duration,
-    /// Shortest silence after which a member stands for election.
+    /// The minimum election timeout.
     pub election_min: Duration,
-    /// Longest such silence; also the life of a leader's lease.
+    /// The maximum election timeout; also the duration of the leader lease.
     pub election_max: Duration,
 }
 
 impl Default for Timing {
-    /// Measured on 2 busy cores: fails over in about 0.9 s, and never without cause.
+    /// Measured on 2 busy cores: failover takes about 0.9 s, and there are no spurious elections.
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(80),
@@ -102,12 +106,14 @@ impl Default for Timing {
     }
 }
 
-/// When the log is cut.
+/// The settings for snapshots and log compaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Compaction {
-    /// Entries after which a snapshot is taken. 20,000 would make each purge stall the log for 390 ms, 2000 for 30.
+    /// The number of entries between snapshots. Each purge stalls the log: for 390 ms with 20,000
+    /// entries, for 30 ms with 2000.
     pub snapshot_every: u64,
-    /// Entries kept behind a snapshot, so that a member that was away for a moment needs no snapshot.
+    /// The number of entries kept after a snapshot includes them, so that a briefly absent member
+    /// needs no snapshot.
     pub keep: u64,
 }
 
@@ -131,37 +137,38 @@ pub enum SetupError {
     Keys(#[from] KeyError),
 }
 
-/// What a member is started with.
+/// The options for starting a member.
 pub struct Options {
     /// This conductor's host name, unique in the cluster.
     pub host_name: String,
-    /// Where everything is kept.
+    /// Where the log, the state and the identity are stored.
     pub storage: Storage,
-    /// What it is encrypted with.
+    /// The keys that encrypt the storage.
     pub keys: Keys,
     /// Opens and accepts streams.
     pub transport: Arc<dyn Transport>,
-    /// Where peers are awaited, as `host:port`.
+    /// The `host:port` on which to listen for peers.
     pub listen: String,
     /// `host:port` by which peers reach this member.
     pub address: String,
-    /// How it comes to take part if its storage is empty.
+    /// How to found or join a cluster if the storage is empty.
     pub entry: Entry,
-    /// How fast the cluster notices.
+    /// Heartbeat and election timing.
     pub timing: Timing,
-    /// When the log is cut.
+    /// Snapshots and log compaction.
     pub compaction: Compaction,
     /// How long a conductor's session lasts after a renewal; the same on every member.
     pub sessions: SessionPeriods,
     /// How long a proposal or a read barrier is tried before it fails.
     pub patience: Duration,
-    /// A voter that was not heard for this long is lost, and a learner takes its vote. `None`: nobody keeps the membership,
-    /// and the records of conductors that are no members stay; for tests.
+    /// A voter that is unreachable for this long is replaced by a learner. `None`, for tests,
+    /// disables the maintenance of the membership, including the removal of the records of
+    /// non-members.
     pub voter_lost_after: Option<Duration>,
 }
 
 impl Options {
-    /// What the operator wrote.
+    /// Builds the options from the configuration.
     ///
     /// # Errors
     /// [`SetupError`]
@@ -184,7 +191,7 @@ impl Options {
             peers,
             join,
             encryption_key_file,
-            // `Config::session_periods`.
+            // Read by `Config::session_periods`.
             session_ttl_ms: _,
         } = &config.cluster;
         let tls = match (ca_file, cert_file, key_file) {
@@ -235,7 +242,7 @@ impl Options {
         })
     }
 
-    /// This member, as the others know it.
+    /// Returns this member's host name and address for the Raft membership.
     pub(crate) fn member(&self) -> Result<Member, ClusterError> {
         let parsed = self.address.parse::<SocketAddr>();
         if parsed.is_ok_and(|address| address.ip().is_unspecified()) {

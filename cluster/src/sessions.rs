@@ -1,7 +1,8 @@
-//! Sessions at the leader: notes renewals, and declares over what was not renewed.
+//! The leader's tracking of conductor sessions: records renewals and detects expired sessions.
 //!
-//! A renewal is granted only after the leader proved its leadership to a majority. So a leader that was replaced without
-//! knowing it renews nothing, and the one that replaced it can tell how long sessions may still live (`model::session`).
+//! The leader grants a renewal only after a quorum has confirmed its leadership. So a deposed
+//! leader that has not noticed it renews nothing, and the new leader can calculate how long
+//! existing sessions may still be valid (`model::session`).
 
 use crate::codec::peer::{NotDone, Response};
 use crate::lease::LeaderLease;
@@ -17,11 +18,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Lives that one process may begin; they share its incarnation's upper bits. At two a second, nine hours of a cluster that
-/// takes none of them, after which the process has to be restarted.
+/// Maximum of sessions that one process may start; their incarnation numbers share the upper bits.
+/// At two attempts a second, this lasts for nine hours in which the cluster refuses all of them;
+/// then the process must be restarted.
 const LIVES_PER_PROCESS: u64 = 1 << 16;
 
-/// What a member knows of sessions.
+/// Allocates this process's incarnation numbers and, on the leader, tracks the sessions of all
+/// conductors.
 pub(crate) struct SessionBook {
     periods: SessionPeriods,
     lease: Arc<LeaderLease>,
@@ -32,7 +35,7 @@ pub(crate) struct SessionBook {
     lives: AtomicU64,
 }
 
-/// One term of leadership of this member.
+/// The session tracking state for one term in which this member is the leader.
 struct Office {
     term: u64,
     tracker: SessionTracker,
@@ -61,7 +64,7 @@ impl SessionBook {
     /// The number of this process's next session; `None` once it has used them all.
     pub(crate) fn next_incarnation(&self, starts: StartCount) -> Option<Incarnation> {
         let life = self.lives.fetch_add(1, Ordering::Relaxed);
-        // The count of starts is durable.
+        // The start count is durable, so incarnation numbers also increase across restarts.
         let first = starts.0.saturating_mul(LIVES_PER_PROCESS);
         (life < LIVES_PER_PROCESS).then(|| Incarnation(first.saturating_add(life)))
     }
@@ -76,8 +79,9 @@ impl SessionBook {
         self.view.clone()
     }
 
-    /// Answers a renewal, as the leader. It keeps the session from being declared over from when it arrives, though a slow
-    /// disk or a slow majority may put its answer off; what the holder may do counts from when it sent it.
+    /// Handles a renewal on the leader. The session is extended from the arrival of the request,
+    /// even if a slow disk or quorum delays the response. The holder counts its lease from the time
+    /// at which it sent the request.
     pub(crate) async fn renew(&self, raft: &Raft, session: Session) -> Response {
         let arrived = self.env.clock.now();
         if let Some(office) = &mut *self.office() {
@@ -87,7 +91,7 @@ impl SessionBook {
             Ok(index) => index,
             Err(not_done) => return Response::NotDone(not_done),
         };
-        // A former leader may have declared the session over in an entry that is not applied here yet.
+        // A previous leader may have ended the session in an entry that is not applied here yet.
         let mut applied = self.applied.clone();
         if applied.wait_for(|applied| *applied >= index).await.is_err() {
             return Response::NotDone(NotDone::NotLeader(None));
@@ -97,21 +101,23 @@ impl SessionBook {
         }
         let term = term_of(raft);
         match &mut *self.office() {
-            // It may have arrived before this office began, or in an earlier one.
+            // Record the renewal again, because it may have arrived before this term's tracker
+            // existed.
             Some(office) if office.term == term => {
                 if office.tracker.grant(session, arrived) {
                     Response::Renewed
                 } else {
-                    // The entry that says so is on its way.
+                    // The session has expired, and the `ConductorDown` entry is pending.
                     Response::SessionOver
                 }
             }
-            // The watch has not seen yet that this member leads; the next try finds it in office.
+            // The session watch has not yet noticed that this member is the leader; a retry will
+            // succeed.
             Some(_) | None => Response::NotDone(NotDone::NotLeader(None)),
         }
     }
 
-    /// Everybody whom the cluster takes for alive.
+    /// Returns the sessions of all conductors that are not marked as down.
     fn live(&self) -> Vec<Session> {
         let state = self.view.read();
         let live = state
@@ -125,19 +131,21 @@ impl SessionBook {
         .collect()
     }
 
-    /// Whether this member took office in this term.
+    /// Whether session tracking was started for `term`.
     pub(crate) fn is_in_office(&self, term: u64) -> bool {
         self.office()
             .as_ref()
             .is_some_and(|office| office.term == term)
     }
 
-    /// As the leader of a new term. `former` is the leader before, if that was another member.
+    /// Starts session tracking as the leader of a new term. `previous` is the previous leader, if
+    /// that was another member.
     pub(crate) fn take_office(&self, term: u64, former: Option<RaftId>) {
         let now = self.env.clock.now();
         let mut tracker = SessionTracker::new(self.periods);
-        // The voters that elected this member had not heard from the former leader for a whole lease, and without any of them the
-        // former leader could prove nothing: its last renewal is at least that old.
+        // If the lease was kept, the voters that elected this member had no contact with the
+        // previous leader for a whole lease period. That leader could not confirm its leadership
+        // without at least one of them, so its own last renewal is at least that old.
         let former = former.filter(|_| self.lease.kept());
         for session in self.live() {
             if Some(session.conductor.0) == former {
@@ -151,7 +159,7 @@ impl SessionBook {
         });
     }
 
-    /// As the leader: whose session is over, and when to look again.
+    /// On the leader, returns the expired sessions and the delay until the next check.
     pub(crate) fn look(&self) -> (Vec<Session>, Duration) {
         let now = self.env.clock.now();
         let tick = self.periods.margin() / 4;
@@ -160,7 +168,8 @@ impl SessionBook {
         let Some(office) = &mut *office else {
             return (Vec::new(), tick);
         };
-        // Who could not look could not hear either.
+        // If this check is late, the process was stalled and could not receive renewals either, so
+        // extend the sessions by the delay.
         let deaf = now.since(office.looked).saturating_sub(tick * 2);
         if !deaf.is_zero() {
             office.tracker.forgive(deaf, now);
@@ -182,7 +191,7 @@ impl SessionBook {
     }
 }
 
-/// How often a conductor had been started when it began this session.
+/// Returns the start count of the process that allocated this incarnation number.
 pub(crate) const fn starts_of(session: Incarnation) -> StartCount {
     StartCount(session.0 / LIVES_PER_PROCESS)
 }

@@ -1,4 +1,4 @@
-//! Snapshots while they arrive, part by part, one from each sender.
+//! Receives snapshots part by part, at most one from each sender at a time.
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
@@ -10,14 +10,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A snapshot of which no part came for so long will not be completed: its sender waits no longer than [`PART_LIMIT`] for an
-/// answer, and then begins a new one. It may take as much memory as the whole state.
+/// An incomplete snapshot is dropped if no part arrives for this long, because it may take as much
+/// memory as the whole state. Its sender waits at most [`PART_LIMIT`] for a response, and then
+/// starts a new transfer.
 const STALLED_AFTER: Duration = PART_LIMIT.saturating_mul(3);
 
-/// What a part of an unknown snapshot is answered.
+/// The error for a part of an unknown snapshot transfer.
 const UNKNOWN: &str = "that snapshot is not being sent; begin again";
 
-/// See the module.
+/// The incomplete snapshots, by sender.
 #[derive(Default)]
 pub(crate) struct SnapshotReceiver(Mutex<BTreeMap<RaftId, Arrival>>);
 
@@ -31,7 +32,7 @@ impl SnapshotReceiver {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A snapshot begins, in place of any earlier one of the same sender.
+    /// Starts receiving a snapshot, and drops any earlier snapshot from the same sender.
     pub(crate) fn begin(&self, from: RaftId, head: SnapshotHead) {
         let arrival = Arrival {
             snapshot: Arriving::new(head),
@@ -40,7 +41,7 @@ impl SnapshotReceiver {
         self.lock().insert(from, arrival);
     }
 
-    /// Takes the next part. A snapshot with a wrong one is dropped.
+    /// Adds the next part. An invalid part drops the whole snapshot.
     pub(crate) fn part(
         &self,
         from: RaftId,
@@ -77,7 +78,7 @@ impl SnapshotReceiver {
             .finish(parts, records)
     }
 
-    /// Drops snapshots whose senders are gone by `now`.
+    /// Drops the snapshots that have received no part for `STALLED_AFTER`.
     pub(crate) fn drop_stalled(&self, now: Instant) {
         self.lock()
             .retain(|_, arrival| now.duration_since(arrival.heard) < STALLED_AFTER);

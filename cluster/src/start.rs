@@ -1,4 +1,5 @@
-//! How a conductor comes to take part: as the member that it was, as a founder ([`agree`]), or as a newcomer.
+//! Starts a member: with its existing identity, as a founder ([`agree`]), or by joining an existing
+//! cluster.
 
 use crate::assemble::assemble;
 use crate::bootstrap::{agree, named_by};
@@ -22,11 +23,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Looks for a cluster that takes this conductor in.
+/// Obtains a member id from an existing cluster, and checks an existing identity.
 struct Seeker {
     join_client: JoinClient,
     member: Member,
-    /// Where to ask.
+    /// The addresses of members through which to join.
     via: Vec<String>,
     /// The cluster that the storage belonged to.
     known: Option<KnownPeers>,
@@ -34,7 +35,7 @@ struct Seeker {
 }
 
 impl Seeker {
-    /// Reserves an id for a conductor that has none, or none any more.
+    /// Reserves an id for a conductor that has no usable identity.
     async fn seek(&self, storage: &Path) -> Result<Newcomer, ClusterError> {
         if self.via.is_empty() {
             return Err(match &self.known {
@@ -68,7 +69,7 @@ impl Seeker {
         })
     }
 
-    /// Refuses an identity that is another host's, or that another process uses.
+    /// Refuses an identity that belongs to another host name, or that another process uses.
     async fn check(&self, identity: &Identity) -> Result<(), ClusterError> {
         let Member { host, address } = &self.member;
         if identity.host_name != *host {
@@ -90,7 +91,8 @@ impl Seeker {
         Ok(())
     }
 
-    /// Opens the storage of a member. One that cannot be used is moved aside once the others have granted a new id.
+    /// Opens the storage of an existing member. An unusable store is moved aside once the other
+    /// members have granted a new id.
     async fn reopen(
         &self,
         vault: Vault,
@@ -125,8 +127,8 @@ impl Seeker {
 }
 
 impl Cluster {
-    /// Takes part: as the member that the storage says, or as `options.entry` tells. `sinks` are told of every change of the
-    /// replicated state.
+    /// Starts the member whose identity is in the storage, or founds or joins a cluster according
+    /// to `options.entry`. `sinks` are notified of every change of the replicated state.
     ///
     /// # Errors
     /// [`ClusterError`].
@@ -146,7 +148,7 @@ impl Cluster {
                 known,
                 patience: options.entry.patience,
             };
-            // A listener that is open already would answer itself.
+            // Check before listening, because otherwise the probe would reach this process itself.
             if let Some(identity) = &identity {
                 seeker.check(identity).await?;
             }
@@ -159,7 +161,7 @@ impl Cluster {
                 seeker.reopen(vault, &options, &env).await?
             } else {
                 let mut newcomer = None;
-                // Whoever was a member once founds nothing.
+                // A conductor that was once a member must not found a new cluster.
                 if let (Some(first), None) = (&options.entry.first, &seeker.known) {
                     let seat = vault.seat(&env)?;
                     let transport = options.transport.clone();
@@ -189,7 +191,7 @@ impl Cluster {
         })
     }
 
-    /// Asks to be admitted, unless this member knows that it has been. Asking twice changes nothing.
+    /// Requests admission if the local membership is still empty. Idempotent.
     async fn be_admitted(&self, seeker: &Seeker) -> Result<(), ClusterError> {
         let alone = {
             let metrics = self.raft().metrics();
@@ -205,7 +207,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Becomes a member-to-be: reserves an id as `options.entry` tells and writes it down. The next start asks for admission.
+    /// Reserves an id through the addresses in `options.entry` and stores it. The next start
+    /// requests admission.
     ///
     /// # Errors
     /// [`ClusterError`]; the storage must be empty.
@@ -237,7 +240,8 @@ impl Cluster {
         })
     }
 
-    /// Makes a new cluster of this conductor alone, and writes it down. The next start begins it.
+    /// Creates the storage for a new cluster with this conductor as its only member. The cluster
+    /// runs from the next start on.
     ///
     /// # Errors
     /// [`ClusterError`]; the storage must be empty.
@@ -262,7 +266,7 @@ impl Cluster {
     }
 }
 
-/// Makes a storage for a member that does not start yet.
+/// Creates the storage and identity of a member, without starting it.
 async fn write_down(
     vault: Vault,
     newcomer: Newcomer,

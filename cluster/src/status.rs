@@ -12,10 +12,10 @@ use openraft::{Instant as _, ServerState};
 use std::sync::PoisonError;
 use std::time::Duration;
 
-/// Who was not heard for this long is not told to lead: twenty heartbeats.
+/// A member without contact for this long, about twenty heartbeats, is not reported as the leader.
 const STALE: Duration = Duration::from_secs(2);
 
-/// A conductor that tries to reach its cluster here calls every few seconds.
+/// How long a caller from another cluster is reported. Such a conductor retries every few seconds.
 const INTRUDER_KEPT: Duration = Duration::from_secs(60);
 
 impl Cluster {
@@ -48,14 +48,15 @@ impl ClusterStatus for Cluster {
             answered.or_else(|| self.inner().answers.lives.silence(id))
         };
         let here = |id: RaftId| id == metrics.id || heard(id).is_some_and(|ago| ago < STALE);
-        // A member keeps the last leader in mind, and a leader its office, when they hear nobody any more.
+        // openraft keeps reporting the last leader, even on that leader itself, after all contact
+        // is lost.
         let leads = |id: &RaftId| {
             let voters: Vec<RaftId> = membership.voter_ids().collect();
             let majority = voters.iter().filter(|voter| here(**voter)).count() * 2 > voters.len();
             here(*id) && (*id != metrics.id || majority)
         };
         let leader = metrics.current_leader.filter(leads);
-        // While the voters change, one that is coming or leaving is not yet, or no longer, to be counted on.
+        // During joint consensus, a member counts as a voter only if it is in both configurations.
         let votes = |id: RaftId| {
             let mut configs = membership.get_joint_config().iter();
             configs.all(|voters| voters.contains(&id))
@@ -79,7 +80,8 @@ impl ClusterStatus for Cluster {
             let log_id = replication.get(&id).copied().flatten()?;
             Some(LogIndex(log_id.index))
         };
-        // Followers hear nothing of each other while there is a leader; that would look like trouble.
+        // Followers do not contact each other while there is a leader, so their silence must not be
+        // shown as a problem.
         let tells = |id: RaftId| leader.is_none_or(|leader| leader == metrics.id || leader == id);
         let heard_ms = |id: RaftId| {
             let heard = heard(id).filter(|_| tells(id))?;
@@ -105,7 +107,7 @@ impl ClusterStatus for Cluster {
                     feature_level: if *id == metrics.id {
                         Some(LEVEL)
                     } else {
-                        // What a follower once heard of another may be from before an upgrade.
+                        // A follower's information about another follower may predate an upgrade.
                         self.inner().answers.lives.level(*id).filter(|_| tells(*id))
                     },
                 })

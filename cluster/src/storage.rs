@@ -1,5 +1,5 @@
-//! Opens a member's storage: lock, identity, store, in the order in which a crash at any point leaves a storage that
-//! either has no identity or is complete.
+//! Opens a member's storage: lock, identity and store. The order of the writes ensures that after a
+//! crash the storage either has no identity or is complete.
 
 use crate::codec::peer::Founder;
 use crate::error::ClusterError;
@@ -21,14 +21,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use uuid::Uuid;
 
-/// What a store is made of.
+/// The initial content of a store that is restored from a backup.
 pub(crate) struct Base {
     pub(crate) last_applied: LogId,
     pub(crate) members: BTreeMap<RaftId, Member>,
     pub(crate) state: ClusterState,
 }
 
-/// Who a storage without identity becomes.
+/// The identity to give to a storage that has none.
 #[derive(Clone, Debug)]
 pub(crate) struct Newcomer {
     pub(crate) cluster: Uuid,
@@ -39,7 +39,7 @@ pub(crate) struct Newcomer {
 
 type Loaded = (Opening, log_store::LoadedLog, state_machine::LoadedState);
 
-/// A storage that is this process's alone, for as long as it is kept.
+/// A storage that this process has locked exclusively until the value is dropped.
 pub(crate) struct Vault {
     place: Place,
     keys: Keys,
@@ -72,17 +72,18 @@ impl Vault {
         Ok(Self { place, keys })
     }
 
-    /// What everything is encrypted with.
+    /// Returns the keys that encrypt the storage.
     pub(crate) const fn keys(&self) -> &Keys {
         &self.keys
     }
 
-    /// Whether nothing is kept on a disk, so that noting takes no time.
+    /// Whether the storage is in memory, so that writes do not block.
     pub(crate) const fn is_in_memory(&self) -> bool {
         matches!(self.place, Place::Memory(_))
     }
 
-    /// Moves store and identity aside: another member takes their place, or the conductor has left.
+    /// Moves the store and the identity aside, because the conductor rejoins as a new member or has
+    /// left.
     pub(crate) fn set_aside(&self, word: &str, env: &Env) -> Result<PathBuf, IdentityError> {
         match &self.place {
             Place::Directory(data) => data.set_aside(word, env.clock.wall()),
@@ -93,7 +94,7 @@ impl Vault {
         }
     }
 
-    /// Writes down that this member must not take part any more, whatever becomes of this process.
+    /// Durably records that this member must no longer participate in Raft.
     pub(crate) fn retire(&self, retired: Retired) -> Result<(), IdentityError> {
         match self.identity()? {
             Some(identity) => self.set_identity(&Identity {
@@ -133,7 +134,7 @@ impl Vault {
         }
     }
 
-    /// Refuses a storage that belongs to somebody, or did.
+    /// Fails if the storage has an identity.
     pub(crate) fn check_empty(&self) -> Result<(), ClusterError> {
         match self.identity()? {
             Some(identity) => Err(ClusterError::NotEmpty {
@@ -155,7 +156,7 @@ impl Vault {
         }
     }
 
-    /// Makes a store that holds `base` already, for a member that has not started yet.
+    /// Creates a store with the content `base`, for a member that has not started yet.
     pub(crate) async fn make(
         self,
         newcomer: Newcomer,
@@ -171,7 +172,8 @@ impl Vault {
                 Ok(anchor)
             });
             let anchor = written.map_err(|error| self.failed(error))?;
-            // The identity comes last: a store without one was not finished and is moved aside.
+            // The identity is written last: a store without an identity is unfinished and gets
+            // moved aside.
             self.set_identity(&Identity::new(
                 newcomer.cluster,
                 newcomer.conductor,
@@ -183,7 +185,8 @@ impl Vault {
         .await
     }
 
-    /// Reads everything and counts this start. `newcomer` is who a storage without identity becomes.
+    /// Loads the storage and increments the start count. A storage without an identity gets the
+    /// identity `newcomer`.
     pub(crate) async fn open(
         self,
         newcomer: Option<Newcomer>,
@@ -234,8 +237,8 @@ impl Vault {
         self.identify(known, newcomer, host_name, env, opening, log, state)
     }
 
-    /// Reads the store. One that fails is put back as it was and read once more, so that a fault that has passed costs
-    /// nothing, and damage is only what is found twice in the same bytes.
+    /// Reads the store. After a failure, restores the safety copy and tries once more, so that a
+    /// transient fault does no harm and damage is reported only if the same bytes fail twice.
     fn read(&self, known: Option<&Identity>) -> Result<Loaded, KvError> {
         let Place::Directory(data) = &self.place else {
             return self.read_once(known);
@@ -336,7 +339,8 @@ impl Vault {
         }
     }
 
-    /// Nothing is moved here, whatever is wrong: that takes other members to rebuild this one from.
+    /// Converts a storage error. A damaged store is not moved aside here, because that is only safe
+    /// once other members can rebuild it.
     fn failed(&self, error: KvError) -> ClusterError {
         let dir = self.dir();
         match error {
@@ -366,7 +370,7 @@ impl Opened {
         self.state.applied()
     }
 
-    /// Up to which log entry this storage holds everything.
+    /// Returns the last log index that this storage contains, in the log or in the state.
     pub(crate) fn log_end(&self) -> u64 {
         let applied = self.applied().map_or(0, |id| id.index);
         self.log.end().max(applied)
@@ -374,7 +378,7 @@ impl Opened {
 
     /// Closes a storage that was only prepared.
     pub(crate) async fn close(self) -> Result<(), ClusterError> {
-        // Kept until the store is closed: it holds the lock.
+        // The locked storage must outlive the store, because it holds the directory lock.
         let (store, _, _, _vault) = self.start(FatalSender::default())?;
         store.close().await;
         Ok(())
@@ -406,7 +410,7 @@ type Started = (
     Arc<Vault>,
 );
 
-/// Ends this member, and sees to it that no later start votes or leads with the same data.
+/// Stops this member, and ensures that no later start votes or leads with the same data.
 #[derive(Clone)]
 pub(crate) struct Retirement {
     vault: Weak<Vault>,
@@ -421,15 +425,17 @@ impl Retirement {
         }
     }
 
-    /// Ends this process only. Its data stays usable, since an operator may decide that it was the right one.
+    /// Ends this process only. The data stays usable, because an operator may decide to keep this
+    /// cluster.
     pub(crate) fn stop(&self, reason: String) {
         self.fatal.expel(reason);
     }
 
-    /// Writes it down before anybody hears of it: the process may end at any moment from then on. `for_good` says that
-    /// another start does not help.
+    /// Durably marks the member as retired, and only then publishes the fatal error, after which
+    /// the process may exit at any moment. `for_good` means that a restart does not help.
     pub(crate) fn retire(&self, retired: Retired, reason: String, for_good: bool) {
-        // Gone if this member is being closed; the next start is told again.
+        // The storage is gone if this member is shutting down; the next start is then refused
+        // again.
         let noted = self.vault.upgrade().map(|vault| vault.retire(retired));
         if let Some(Err(error)) = noted {
             tracing::error!(%error, "could not record that this conductor must not use its data again");
@@ -442,7 +448,7 @@ impl Retirement {
     }
 }
 
-/// File work off the runtime's threads.
+/// Runs file operations on a blocking thread.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ClusterError> + Send + 'static,
 ) -> Result<T, ClusterError> {

@@ -1,8 +1,9 @@
-//! A watched value whose waiters wake in the order in which they began to wait.
+//! A watch channel whose waiters wake in the order in which they started to wait.
 //!
-//! tokio's own spreads waiters over eight lists by a random draw that nobody can seed in a stable build. So two runs of
-//! one simulation would wake the replication tasks of a leader, or proposers that wait for one entry, in different
-//! orders, and nothing after that would be the same. It was the only draw of lots below a conductor (ADR 11).
+//! tokio's watch channel spreads waiters over eight lists at random, and its generator cannot be
+//! seeded in a stable build. Two runs of a simulation would then wake a leader's replication tasks,
+//! or the proposers that wait for one entry, in different orders, and diverge. That channel would
+//! be the only unseeded randomness in a conductor's dependencies (ADR 11).
 
 use openraft_rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft_rt::{OptionalSend, OptionalSync};
@@ -13,7 +14,7 @@ use tokio::sync::Notify;
 
 struct Shared<T> {
     value: RwLock<T>,
-    /// Counts the changes that receivers are told of.
+    /// Counts the changes that notify receivers.
     version: AtomicU64,
     senders: AtomicUsize,
     receivers: AtomicUsize,
@@ -34,7 +35,8 @@ impl<T> Shared<T> {
     }
 }
 
-/// A look at the value. Keep it short and never across an await: the sender waits for it.
+/// A read guard for the value. Hold it briefly and never across an await, because it blocks the
+/// sender.
 pub struct Ref<'a, T>(RwLockReadGuard<'a, T>);
 
 impl<T> Deref for Ref<'_, T> {
@@ -45,11 +47,11 @@ impl<T> Deref for Ref<'_, T> {
     }
 }
 
-/// Changes the value. Clones change the same one.
+/// The sending half. Clones change the same value.
 pub struct Sender<T>(Arc<Shared<T>>);
 
 impl<T> Sender<T> {
-    /// A value that nobody watches yet.
+    /// Creates a channel without receivers.
     #[must_use]
     pub fn new(value: T) -> Self {
         Self(Arc::new(Shared {
@@ -71,13 +73,13 @@ impl<T> Sender<T> {
         }
     }
 
-    /// Looks at the value.
+    /// Borrows the current value.
     #[must_use]
     pub fn borrow(&self) -> Ref<'_, T> {
         self.0.read()
     }
 
-    /// Changes the value and wakes who waits.
+    /// Modifies the value and wakes the waiters.
     pub fn send_modify(&self, modify: impl FnOnce(&mut T)) {
         self.send_if_modified(|value| {
             modify(value);
@@ -85,20 +87,21 @@ impl<T> Sender<T> {
         });
     }
 
-    /// Replaces the value and wakes who waits; the old value.
+    /// Replaces the value, wakes the waiters, and returns the old value.
     pub fn send_replace(&self, mut value: T) -> T {
         self.send_modify(|current| std::mem::swap(current, &mut value));
         value
     }
 
-    /// Changes the value, and wakes who waits if `modify` says so.
+    /// Modifies the value, and wakes the waiters if `modify` returns `true`.
     pub fn send_if_modified(&self, modify: impl FnOnce(&mut T) -> bool) -> bool {
         {
             let mut value = self.0.value.write().unwrap_or_else(PoisonError::into_inner);
             if !modify(&mut value) {
                 return false;
             }
-            // Under the lock, so that whoever sees the new version sees the new value.
+            // Increment under the lock, so that a receiver that sees the new version also sees the
+            // new value.
             self.0.version.fetch_add(1, Ordering::AcqRel);
         }
         self.0.waiting.notify_waiters();
@@ -121,33 +124,33 @@ impl<T> Drop for Sender<T> {
     }
 }
 
-/// Watches the value. Each clone remembers for itself what it has seen.
+/// The receiving half. Each clone tracks separately which version it has seen.
 pub struct Receiver<T> {
     shared: Arc<Shared<T>>,
     seen: u64,
 }
 
 impl<T> Receiver<T> {
-    /// Looks at the value; it stays unseen.
+    /// Borrows the value without marking it as seen.
     #[must_use]
     pub fn borrow(&self) -> Ref<'_, T> {
         self.shared.read()
     }
 
-    /// Looks at the value, which counts as seen from now on.
+    /// Borrows the value and marks it as seen.
     pub fn borrow_and_update(&mut self) -> Ref<'_, T> {
         let value = self.shared.read();
         self.seen = self.shared.version();
         value
     }
 
-    /// Waits until the value is another than the one last seen.
+    /// Waits until there is a change that this receiver has not seen.
     ///
     /// # Errors
-    /// If every sender is gone and nothing is unseen.
+    /// If all senders are dropped and there is no unseen change.
     pub async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // Told of every change from here on, even before it is polled.
+            // This future receives every notification from now on, even before it is polled.
             let told = self.shared.waiting.notified();
             let version = self.shared.version();
             if version != self.seen {
@@ -161,10 +164,11 @@ impl<T> Receiver<T> {
         }
     }
 
-    /// Waits until `done` holds of the value, which counts as seen from then on; the newest value.
+    /// Waits until `done` returns `true` for the value, marks that value as seen, and returns the
+    /// newest value.
     ///
     /// # Errors
-    /// If every sender is gone before.
+    /// If all senders are dropped first.
     pub async fn wait_for(
         &mut self,
         mut done: impl FnMut(&T) -> bool,
@@ -192,7 +196,7 @@ impl<T> Drop for Receiver<T> {
     }
 }
 
-/// This module, as the consensus core's choice of watched values.
+/// Selects this module's channel as openraft's `Watch` implementation.
 pub struct InOrder;
 
 impl Watch for InOrder {
@@ -263,7 +267,8 @@ mod tests {
                 woken.lock().unwrap().push(number);
             }));
         }
-        // This task is polled again only after all of these, which are fewer than the 61 of one round of the scheduler.
+        // This task is polled again only after all spawned tasks, because there are fewer than the
+        // 61 of one scheduler round.
         tokio::task::yield_now().await;
         sender.send_replace(1);
         for task in tasks {

@@ -1,8 +1,10 @@
-//! Draining: every node goes to another conductor while this one lives.
+//! Draining: moves all nodes to other conductors while this conductor is still running.
 //!
-//! One entry moves them all. Work that is under way ends where it began: the new owner waits for a holder that lives.
-//! What does not end soon is handed over when this conductor says that it is gone; its successor ends the BMC session and
-//! carries on. Only work that a successor would have to fail or leave in doubt is waited for longer.
+//! One log entry moves all nodes. Running work finishes on this conductor: the new owner waits as
+//! long as the lock holder is alive. Work that does not finish soon is handed over when this
+//! conductor proposes `ConductorDown`; the new owner then ends the BMC session and continues the
+//! work. The drain waits longer only for work that the new owner would have to fail or leave in an
+//! unknown state.
 
 use super::ConductorActor;
 use crate::shared::Shared;
@@ -14,20 +16,21 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How long work that could be handed over may take to end by itself. Most power changes of servers take less.
+/// How long the drain waits for work that could be handed over. Most power changes of servers take
+/// less.
 const END_BY_ITSELF: Duration = Duration::from_secs(5);
 
-/// How long the cluster may take to store the entry. Without a majority there is nobody to hand anything to.
+/// Timeout for committing the log entry. Without a quorum, no conductor can take the nodes over.
 pub(super) const TOLD_WITHIN: Duration = Duration::from_secs(2);
 
-/// How often to look whether all work has ended.
+/// Interval at which the drain checks whether all work has ended.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Hands every node over; answered when no work is left that needs this conductor.
+/// Hands all nodes over. The handler responds when no remaining work needs this conductor.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Drain {
-    /// How long work that nobody else can finish may take to end (`graceful_shutdown_timeout`).
+    /// How long to wait for work that no other conductor can finish (`graceful_shutdown_timeout`).
     pub patience: Duration,
 }
 
@@ -75,7 +78,7 @@ async fn drain(shared: Arc<Shared>, patience: Duration) {
     }
 }
 
-/// The work that is still under way here.
+/// Summary of the node locks that this conductor still holds.
 struct Held {
     count: usize,
     can_be_handed_over: bool,

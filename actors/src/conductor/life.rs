@@ -1,4 +1,5 @@
-//! The lives of a conductor: begun with a durable incarnation, kept alive by renewals, ended by a drain or by silence.
+//! The sessions of a conductor. A session starts with a durably stored incarnation number, is kept
+//! alive by renewals, and ends with a drain or when the renewals stop.
 
 use super::ConductorActor;
 use super::drain::TOLD_WITHIN;
@@ -14,15 +15,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-/// While the cluster cannot take a new life, how often to try. An election takes about a second.
+/// Retry delay while the cluster cannot start a session. An election takes about a second.
 const BEGIN_AGAIN: Duration = Duration::from_millis(500);
 
-/// An actor that had no turn for so long does nothing for its nodes any more. To look at a hundred thousand of them takes it
-/// about a second.
+/// The conductor actor counts as stuck if it has not run for this long. For comparison, it
+/// reconciles 100,000 nodes in about a second.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
 impl ConductorActor {
-    /// Begins a life: draws an incarnation, tells the cluster, and renews from then on.
+    /// Starts a session: allocates an incarnation number, proposes `ConductorUp`, and then keeps
+    /// renewing the session.
     pub(super) fn begin_life(&mut self, ctx: &mut Context<Self>) {
         let sessions = self.shared.sessions.clone();
         let drawn = async move { sessions.next_incarnation().await };
@@ -31,7 +33,8 @@ impl ConductorActor {
             .map(|incarnation, actor, ctx| match incarnation {
                 Ok(incarnation) => {
                     actor.shared.lease.begin(incarnation);
-                    // If the entry that ended the life before came with a snapshot, the actors of that life are still there.
+                    // If the end of the previous session arrived in a snapshot, the node actors of
+                    // that session are still running.
                     actor.reconcile(BTreeSet::new(), ctx);
                     actor.announce(ctx);
                 }
@@ -72,7 +75,8 @@ impl ConductorActor {
         ctx.spawn(announced);
     }
 
-    /// The group changed in the middle of a life: the same life says so. If it drains, it goes on draining.
+    /// Proposes `ConductorUp` again for the current session, because the conductor group has
+    /// changed. A draining conductor keeps draining.
     pub(super) fn announce_again(&mut self, ctx: &mut Context<Self>) {
         let session = self.shared.lease.session();
         if !self.shared.state.read().is_live(session) {
@@ -96,7 +100,7 @@ impl ConductorActor {
         ctx.spawn(told);
     }
 
-    /// Renews the present session until it is over, and then begins a new life.
+    /// Renews the current session until it ends, and then starts a new session.
     fn keep_session(&mut self, ctx: &mut Context<Self>) {
         let renewal = Renewal {
             shared: self.shared.clone(),
@@ -110,7 +114,8 @@ impl ConductorActor {
             match ended {
                 Ok(()) => actor.begin_life(ctx),
                 Err(error) if error.is_cancelled() => {}
-                // Nothing else keeps the session, so its end is this actor's.
+                // Only the renewal task keeps the session alive, so its panic is propagated to this
+                // actor.
                 Err(error) => std::panic::resume_unwind(error.into_panic()),
             }
         });
@@ -123,14 +128,16 @@ impl ConductorActor {
         }
     }
 
-    /// Lets the renewals see, once a second, that this actor has its turns.
+    /// Resets the watchdog counter once a second, which shows the renewal task that this actor is
+    /// not stuck.
     pub(super) fn mark_turn(&mut self, ctx: &mut Context<Self>) {
         self.unseen.store(0, Ordering::Relaxed);
         ctx.run_later(Duration::from_secs(1), Self::mark_turn);
     }
 }
 
-/// Keeps one session alive, apart from the actor: that may be busy with its nodes for longer than a session lasts.
+/// The task that renews one session. It runs outside the conductor actor, which may be busy with
+/// its nodes for longer than the session TTL.
 struct Renewal {
     shared: Arc<Shared>,
     periods: SessionPeriods,
@@ -139,7 +146,8 @@ struct Renewal {
 }
 
 impl Renewal {
-    /// Ends when the session is over. The lease is counted from when a renewal was sent.
+    /// Renews the session until it ends. The lease is counted from the time at which a renewal was
+    /// sent.
     async fn run(self) {
         let Self {
             shared,
@@ -148,7 +156,8 @@ impl Renewal {
             unseen,
         } = self;
         let every = periods.renew_every();
-        // Counted in renewals and not in time, so that a paused process is not taken for a stuck actor.
+        // Counted in renewals and not in time, so that a paused process is not taken for a stuck
+        // actor.
         let unseen_max = STUCK_AFTER.as_millis() / every.as_millis().max(1);
         loop {
             let sent = shared.env.clock.now();
@@ -180,7 +189,8 @@ impl Renewal {
 
 // --- Stop ---------------------------------------------------------------------------------------
 
-/// Ends the conductor gracefully: hands its nodes over, says that this life is over, and stops.
+/// Stops the conductor gracefully: proposes the end of its session, which hands its nodes over, and
+/// stops the actor.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Stop;

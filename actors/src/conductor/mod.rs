@@ -1,8 +1,10 @@
-//! The conductor actor: owns the session of this process, and an actor for every node that it owns.
+//! The conductor actor: owns the session of this process, and one actor for each node that this
+//! conductor owns.
 //!
-//! It compares, whenever something was applied, the nodes that the replicated state gives it with the actors it has, and
-//! starts or retires the difference. Takeover is nothing else. A node actor that panics is built anew from the record; the
-//! conductor actor itself is not, its process ends.
+//! After log entries are applied, it compares the nodes that the replicated state assigns to this
+//! conductor with the running node actors, and starts or retires actors to match. A takeover uses
+//! the same mechanism. A node actor that panics is rebuilt from the node record. If the conductor
+//! actor panics, the process exits.
 
 mod drain;
 mod life;
@@ -38,35 +40,37 @@ use std::time::Duration;
 use tokio::runtime;
 use tokio::task::AbortHandle;
 
-/// A node actor that panics this often within [`REBUILD_WINDOW`] is not rebuilt: whatever kills it is still there, and
-/// its node goes into maintenance for an operator to see.
+/// A node actor that panics this often within [`REBUILD_WINDOW`] is not rebuilt, because the cause
+/// evidently persists. Its node is put into maintenance so that an operator notices.
 const REBUILDS_MAX: usize = 4;
 
-/// See [`REBUILDS_MAX`]. Ten minutes hold two rounds of the slowest periodic work of a node.
+/// The period in which panics count towards [`REBUILDS_MAX`]. Ten minutes cover two rounds of the
+/// slowest periodic task of a node.
 const REBUILD_WINDOW: Duration = Duration::from_secs(600);
 
-/// Node actors that are started in one go. A thousand take some 8 ms, and between two goes timers and other messages get
-/// their turn: a conductor may have a hundred thousand to start.
+/// Node actors started per batch. A batch takes about 8 ms, and timers and other messages are
+/// handled between batches: a conductor may have 100,000 actors to start.
 const STARTS_MAX: usize = 1000;
 
-/// The pause between two goes.
+/// The pause between two batches.
 const START_PAUSE: Duration = Duration::from_millis(1);
 
-/// Messages that may wait: deaths of node actors, whose senders wait for room.
+/// Mailbox capacity. The messages are `NodeDied` reports, whose senders wait if the mailbox is
+/// full.
 const MAILBOX: usize = 1024;
 
-/// What a conductor says of itself when a life begins.
+/// The data that a conductor registers with the cluster when it starts a session.
 #[derive(Clone, Debug)]
 pub struct Profile {
-    /// Its host name.
+    /// The host name of the conductor.
     pub host: Box<str>,
-    /// The group it serves, lower case.
+    /// The conductor group, in lower case.
     pub group: Box<str>,
-    /// Where it stands.
+    /// The rack in which the conductor runs.
     pub rack: Box<str>,
     /// Enabled hardware types.
     pub drivers: Vec<Box<str>>,
-    /// Where its page for operators listens, as a URL.
+    /// The URL of the conductor's dashboard.
     pub page: Box<str>,
 }
 
@@ -81,21 +85,23 @@ pub struct ConductorActor {
     generation: u64,
     /// The generation of each actor, and the serial number of its node.
     generations: BTreeMap<NodeId, (u64, u64)>,
-    /// The nodes that this process began with have their actors; what comes from now on comes from others.
+    /// Whether the initial set of nodes has been reconciled. Nodes assigned later are taken over
+    /// from other conductors.
     settled: bool,
     deaths: BTreeMap<NodeId, Vec<Mono>>,
-    /// Nodes that are owned here and wait for their actors, and when each is read first.
+    /// Owned nodes whose actors are not started yet, and when the power state of each is first
+    /// read.
     to_start: BTreeMap<NodeId, FirstRead>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
-    /// Where the session is renewed, in a task of its own.
+    /// The runtime for the task that renews the session.
     runtime: runtime::Handle,
     renewing: Option<AbortHandle>,
-    /// Renewals since this actor last had a turn.
+    /// The number of session renewals since this actor last reset the counter.
     unseen: Arc<AtomicU32>,
 }
 
 impl ConductorActor {
-    /// A conductor that begins its first session when it is started, and renews it on `runtime`.
+    /// Creates the actor. Once started, it begins its first session and renews it on `runtime`.
     #[must_use]
     pub fn new(
         shared: Arc<Shared>,
@@ -125,7 +131,7 @@ impl ConductorActor {
         }
     }
 
-    /// Starts it on the current arbiter. The process ends with it.
+    /// Starts the actor on the current arbiter. The process exits if the actor ends.
     #[must_use]
     pub fn open(self, vitals: &Vitals) -> Addr<Self> {
         vital::start(vitals, "the conductor actor", MAILBOX, self)
@@ -182,8 +188,8 @@ impl StreamHandler<Changed> for ConductorActor {
     }
 }
 
-/// Whether the node's actor belongs here: because the node is owned here, or because its running work is, which ends where
-/// it began when the node's new owner lets it.
+/// Whether the node's actor should run on this conductor: either this conductor owns the node, or
+/// it holds the node's lock, so that running work can finish here while the new owner waits.
 fn is_ours(state: &ClusterState, node: &NodeRecord, session: Session) -> bool {
     let holds = node
         .intent
@@ -193,7 +199,8 @@ fn is_ours(state: &ClusterState, node: &NodeRecord, session: Session) -> bool {
 }
 
 impl ConductorActor {
-    /// Compares all nodes with all actors: a conductor came or went, or the state was replaced.
+    /// Compares all nodes with all actors. Needed when a conductor joins or leaves, or a snapshot
+    /// replaces the state.
     fn reconcile(&mut self, mut look_at: BTreeSet<NodeId>, ctx: &mut Context<Self>) {
         let session = self.shared.lease.session();
         let first = if self.settled {
@@ -210,7 +217,7 @@ impl ConductorActor {
                     if self.registry.get(node.id).is_none() {
                         self.to_start.entry(node.id).or_insert(first);
                     } else if node.intent.is_some() {
-                        // Whether the holder of its lock lives may have changed; nothing else about it has.
+                        // Only the liveness of the lock holder may have changed for this node.
                         look_at.insert(node.id);
                     }
                 }
@@ -225,7 +232,7 @@ impl ConductorActor {
             live
         };
         self.settled |= live;
-        // Nobody serves the missing ones, so they come first.
+        // Start missing actors first, because their nodes are unmanaged until then.
         if !is_starting {
             self.start_some(ctx);
         }
@@ -234,7 +241,7 @@ impl ConductorActor {
         }
     }
 
-    /// Starts actors of nodes that wait for them, and comes back for the rest.
+    /// Starts one batch of the pending node actors, and schedules the next batch.
     fn start_some(&mut self, ctx: &mut Context<Self>) {
         let next = self.to_start.keys().take(STARTS_MAX);
         for node in next.copied().collect::<Vec<_>>() {
@@ -254,7 +261,8 @@ impl ConductorActor {
             let ours = record
                 .filter(|record| state.is_live(session) && is_ours(&state, record, session))
                 .cloned();
-            // Another conductor was refused by this BMC; a node of ours may have the same.
+            // The BMC refused the login of another conductor; a node of this conductor may use the
+            // same BMC.
             let elsewhere =
                 record.filter(|record| ours.is_none() && record.login_refused.is_some());
             (ours, elsewhere.cloned())
@@ -265,7 +273,8 @@ impl ConductorActor {
             tracing::debug!(%node, "could not notify the sync pool of a login that another conductor reported as \
                 refused: queue full");
         }
-        // A node that was deleted and created again has a new machine, and its revisions begin anew.
+        // A node that was deleted and created again counts as a new machine, and its revisions
+        // start over.
         let is_another = record.as_ref().is_some_and(|record| {
             let known = self.generations.get(&node);
             known.is_some_and(|(_, serial)| *serial != record.serial)
@@ -273,13 +282,13 @@ impl ConductorActor {
         if is_another {
             self.retire(node);
         }
-        // The registry gives out addresses that have room for one message each, however full the mailbox is. So what
-        // cannot be sent was for an actor that has died, and `NodeDied` is on its way.
+        // Each address from the registry can send one message even if the mailbox is full. So
+        // `try_send` fails only if the actor has died, and then a `NodeDied` is pending.
         match (record, self.registry.get(node)) {
             (Some(_), Some(actor)) => drop(actor.try_send(Poke)),
             (Some(record), None) => {
                 if !self.is_given_up(node) {
-                    // It may have come from a conductor that cannot reach its BMC.
+                    // The node may have moved here from a conductor that cannot reach its BMC.
                     let moved = record.detour.as_ref().map(|_| FirstRead::Soon);
                     let first = first.or(moved).unwrap_or(FirstRead::WithinInterval);
                     self.start_node(record, first, ctx);
@@ -357,7 +366,8 @@ impl ConductorActor {
         })
     }
 
-    /// The node goes into maintenance, which only an operator ends, and gets an actor again when the window is over.
+    /// Puts the node into maintenance, which only an operator can end, and starts its actor again
+    /// after `REBUILD_WINDOW`.
     fn put_aside(&mut self, node: NodeId, ctx: &mut Context<Self>) {
         let reason = format!(
             "Internal error: managing node {node} failed {REBUILDS_MAX} times within {} s on conductor {}; see its \
@@ -389,7 +399,8 @@ impl ConductorActor {
 
 // --- Reload -------------------------------------------------------------------------------------
 
-/// The options were reloaded: every node looks at its schedule again, and a changed profile is announced.
+/// The options were reloaded: each node actor recalculates its schedule, and a changed conductor
+/// group is proposed to the cluster.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Reloaded(pub Profile);

@@ -1,4 +1,4 @@
-//! Where node actors run, and what happens when one panics.
+//! Chooses the thread of each node actor, and reports panics of node actors.
 
 use super::{ConductorActor, NodeDied};
 use crate::node::{MAILBOX, NodeActor};
@@ -13,17 +13,17 @@ use futures_util::FutureExt;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-/// The threads that node actors live on.
+/// The threads on which node actors run.
 #[derive(Clone)]
 pub enum Placement {
     /// The thread of the conductor itself: tests and simulations.
     Here,
-    /// These arbiters, by uuid.
+    /// One of these arbiters, chosen by the UUID of the node.
     Arbiters(Vec<ArbiterHandle>),
 }
 
 impl Placement {
-    /// So many threads of their own. The process ends with any of them.
+    /// Starts `count` dedicated threads. The process exits if any of them ends.
     #[must_use]
     pub fn threads(count: usize, vitals: &Vitals) -> Self {
         let start = |_| {
@@ -35,7 +35,7 @@ impl Placement {
         Self::Arbiters((0..count).map(start).collect())
     }
 
-    /// Starts the actor of a node. Its end by a panic is reported to the conductor with `generation`.
+    /// Starts the actor of a node. If it panics, `died` receives a `NodeDied` with `generation`.
     pub(super) fn start(
         &self,
         shared: Arc<Shared>,
@@ -49,14 +49,15 @@ impl Placement {
         let node = record.id;
         let run = move || {
             actix_rt::spawn(async move {
-                // Made inside, so that a panic of the making is caught as well.
+                // The actor is constructed inside the future, so that a panic in its constructor is
+                // caught too.
                 let life = async {
                     let actor = NodeActor::new(shared, record, first);
                     Context::with_receiver(receiver).into_future(actor).await;
                 };
                 if AssertUnwindSafe(life).catch_unwind().await.is_err()
                     && let Some(conductor) = died.upgrade()
-                    // `send` waits for room: a death is never lost, however busy the conductor is.
+                    // `send` waits if the mailbox is full, so the report is never lost.
                     && conductor.send(NodeDied { node, generation }).await.is_err()
                 {
                     tracing::debug!(%node, "a node actor failed while the conductor was stopping");
@@ -69,7 +70,8 @@ impl Placement {
                 let count = u64::try_from(arbiters.len()).unwrap_or(1);
                 let index = usize::try_from(low % count).unwrap_or(0);
                 if let Some(arbiter) = arbiters.get(index) {
-                    // Its nodes would stay without actors. The panic ends the process, unless that is stopping.
+                    // Otherwise the nodes of that thread would have no actors. The panic ends the
+                    // process, unless it is already stopping.
                     assert!(arbiter.spawn_fn(run), "a thread of node actors has ended");
                 }
             }

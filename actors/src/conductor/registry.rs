@@ -1,4 +1,4 @@
-//! The registry: where each owned node's actor is, for whoever has a request for it.
+//! Maps each node of this conductor to the address of its actor, for delivering requests.
 
 use crate::node::{Ask, NodeActor};
 use actix::Addr;
@@ -75,15 +75,16 @@ impl Registry {
             .collect()
     }
 
-    /// Whether this conductor has applied all that led to this revision of a node.
+    /// Whether the local state has the node at revision `seen` or later.
     #[must_use]
     pub fn knows(&self, node: NodeId, seen: Revision) -> bool {
         let state = self.state.read();
         state.node(node).is_some_and(|node| node.revision >= seen)
     }
 
-    /// Who owns the node instead. A node that is unknown here was found by whoever asks, so its creation has yet to be
-    /// applied here, or its deletion there: they look again.
+    /// Returns `NotOwner` with the actual owner of the node. If the node is unknown here although
+    /// the caller found it, either its creation is not yet applied here or its deletion is not yet
+    /// applied at the caller; the caller then looks it up again.
     fn elsewhere(&self, node: NodeId) -> NodeError {
         let state = self.state.read();
         NodeError::NotOwner(state.node(node).and_then(|record| state.owner(record)))
@@ -103,7 +104,7 @@ impl NodeGateway for Registry {
             };
             match actor.send(Ask { id, request }).await {
                 Ok(answer) => answer,
-                // The actor has just retired or died; whoever asks again finds its successor.
+                // The actor has just retired or panicked; a retry reaches its replacement.
                 Err(_) => Err(NodeError::Unavailable {
                     reason: format!("node {node} is being handed over").into(),
                     retry_after_s: 1,
@@ -117,7 +118,7 @@ impl NodeGateway for Registry {
 mod tests {
     use super::*;
 
-    /// Its creation was acknowledged, and is applied everywhere but here.
+    /// The creation of the node was acknowledged, and is applied on all conductors except this one.
     #[tokio::test]
     async fn a_node_that_is_not_known_here_yet_is_looked_for_again() {
         let registry = Registry::new(StateView::default());

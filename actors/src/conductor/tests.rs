@@ -1,4 +1,5 @@
-//! The conductor and its nodes as a whole: several of them over one log and the same machines, on paused time.
+//! Tests of conductors with their node actors: several conductors share one log and the same
+//! machines, on paused time.
 
 use super::*;
 use crate::shared::Lease;
@@ -31,7 +32,7 @@ mod relatives;
 /// How long a session lasts without a renewal.
 const TTL: Duration = Duration::from_secs(1);
 
-/// One conductor process, as far as actors go.
+/// The actors of one conductor process.
 struct Conductor {
     addr: Addr<ConductorActor>,
     registry: Arc<Registry>,
@@ -39,7 +40,7 @@ struct Conductor {
     bmc: Arc<TestBmc>,
 }
 
-/// A cluster of them, and their machines.
+/// The replicated state and the machines that the conductors of a test share.
 struct World {
     cluster: Arc<TestCluster>,
     env: Env,
@@ -133,7 +134,7 @@ impl World {
         self.node_at(n, n)
     }
 
-    /// The same with another machine's BMC.
+    /// Like `node`, with the BMC at `10.0.0.<address>`.
     fn node_at(&self, n: u8, address: u8) -> NodeId {
         let id = NodeId(Uuid::from_u128(u128::from(n)));
         let mut record = NodeRecord::new(id, "ipmi".into(), WallMs(0));
@@ -179,7 +180,7 @@ impl Conductor {
         .await
     }
 
-    /// What only the node's actor knows.
+    /// Returns the state that only the node's actor has.
     async fn live(&self, node: NodeId) -> NodeLive {
         match self.request(node, NodeRequest::Inspect).await {
             Ok(NodeAnswer::Live(live)) => live,
@@ -195,7 +196,7 @@ impl Conductor {
     }
 }
 
-/// Waits on paused time.
+/// Waits, on paused time, until `holds` returns `true`.
 async fn eventually(mut holds: impl FnMut() -> bool) {
     for _ in 0..100_000 {
         if holds() {
@@ -215,7 +216,7 @@ async fn a_command_that_was_paused_before_it_left_is_fenced_by_the_bmc() {
     local(async {
         let (world, node, first) = World::with_one_of_each().await;
 
-        // The lease was checked, and there the process is paused.
+        // Simulates a process that is suspended just after the lease check.
         first.bmc.hold_writes(true);
         let answer = first.power(node, PowerRequest::Off).await;
         assert_eq!(answer, Ok(NodeAnswer::Accepted));
@@ -272,7 +273,8 @@ async fn the_lease_lets_only_the_announced_command_leave() {
         assert!(!may(epoch, PowerAction::Off, &BmcSession::Ipmi(99)));
         assert!(!may(Epoch(epoch.0 + 1), PowerAction::Off, &session));
 
-        // Another conductor claims the work: neither the command nor the fence is this one's any more.
+        // After another conductor has claimed the work, this conductor may neither send the command
+        // nor end the BMC session.
         let second = world.conductor(2);
         second.is_up().await;
         world
@@ -296,7 +298,7 @@ async fn nodes_follow_ownership_and_a_lost_feed_costs_nothing() {
         eventually(|| first.registry.len() + second.registry.len() == nodes.len()).await;
         assert!(first.registry.len() > 10 && second.registry.len() > 10);
 
-        // Of what the state machine tells while a snapshot is installed, only `reset` arrives.
+        // When a snapshot is installed, the feed gets only `reset`, not the individual changes.
         let late = world.conductor(3);
         late.is_up().await;
         eventually(|| late.registry.len() > 5).await;
@@ -348,7 +350,7 @@ async fn a_node_that_is_deleted_and_created_again_at_once_has_its_new_machine() 
 async fn a_node_actor_that_panics_is_rebuilt_and_its_work_is_taken_up_again() {
     local(async {
         let (world, node, only) = World::with_one_of_each().await;
-        // The machine takes the command; the entry that would close the intent kills the actor.
+        // The BMC carries out the command; the actor panics when it proposes to release the lock.
         only.bmc.hold_writes(true);
         only.power(node, PowerRequest::Off).await.expect("taken");
         world.cluster.panic_next(1);
@@ -386,7 +388,7 @@ async fn a_node_whose_actor_keeps_panicking_goes_into_maintenance_and_the_others
             .panic_next(u64::try_from(REBUILDS_MAX).expect("small"));
         for _ in 0..REBUILDS_MAX {
             let left = world.cluster.panics_left();
-            // Nobody gets an answer from an actor that dies, only the word to try again.
+            // If the actor panics, the caller gets `Unavailable`, which means retry.
             let answer = only.power(bad, PowerRequest::Off).await;
             assert!(
                 matches!(answer, Err(NodeError::Unavailable { .. })),
@@ -546,7 +548,7 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
             .cluster
             .commit(Command::ConductorDown(first.session()));
         eventually(|| second.registry.len() == 1).await;
-        // Nobody tries by himself for longer than BMCs lock accounts for.
+        // baton does not retry by itself for longer than a BMC's account lockout lasts.
         tokio::time::sleep(Duration::from_secs(600)).await;
         let record = world.record(node);
         let error = record.last_error.as_deref().unwrap_or_default();
@@ -557,13 +559,14 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
         );
         assert_eq!(refused(&world), 1, "one refused login in all");
 
-        // A user's request is a reason to try once, also where the refusal is known from others only.
+        // A user's request allows one login attempt, even on a conductor that has only the refusal
+        // from the record.
         second.power(node, PowerRequest::Off).await.expect("taken");
         eventually(|| !world.record(node).is_locked()).await;
         tokio::time::sleep(Duration::from_secs(300)).await;
         assert_eq!(refused(&world), 2);
 
-        // The operator corrects them, on whichever conductor.
+        // The operator corrects the credentials, on any conductor.
         let info = r#"{"ipmi_address": "10.0.0.1", "ipmi_password": "rotated"}"#;
         let edit = NodeEdit::DriverInfo(Json::parse(info).expect("valid"));
         world.cluster.commit(Command::NodeEdit(EditNode {
@@ -600,7 +603,7 @@ async fn a_login_that_was_repaired_at_the_bmc_works_at_whoever_owns_the_node_nex
         first.is_up().await;
         let second = world.conductor(2);
         second.is_up().await;
-        // Both know that the login is refused; only the owner was told so by the BMC.
+        // Both conductors have the refusal from the record; only the owner got it from the BMC.
         eventually(|| world.record(node).maintenance).await;
         assert_eq!(refused(&world), 1);
 
@@ -656,7 +659,7 @@ async fn a_node_that_moves_to_another_bmc_leaves_the_old_one() {
         let stats = conductor.shared.pool.send(GetStats).await.expect("stats");
         assert_eq!((stats.bmcs, stats.breakers_open), (1, 0));
 
-        // Nothing to reach: the machine is left as well.
+        // Without an address, the previous BMC is removed from the pool too.
         edit("{}");
         while conductor.live(node).await.sync_failures == 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -703,7 +706,8 @@ async fn a_second_node_with_the_same_bmc_is_refused_with_words_and_the_first_one
         let error = record.last_error.as_deref().unwrap_or_default();
         let named = format!("this BMC already belongs to node {rightful} (rack1-u1)");
         assert!(error.contains(&named), "{error}");
-        // Nor does power sync touch it, whatever the records say of the one machine; the node ends in fault.
+        // Power sync does not switch the machine for the second node either, whatever the records
+        // contain; that node gets a fault.
         tokio::time::sleep(Duration::from_secs(900)).await;
         assert!(world.record(other).maintenance);
         world
@@ -715,7 +719,7 @@ async fn a_second_node_with_the_same_bmc_is_refused_with_words_and_the_first_one
             .await
             .expect("taken");
         eventually(|| world.is_settled(rightful, PowerState::Off)).await;
-        // Corrected, it comes back by itself.
+        // Once its address is corrected, the node leaves maintenance by itself.
         let info = r#"{"ipmi_address": "10.0.0.2"}"#;
         let edit = NodeEdit::DriverInfo(Json::parse(info).expect("valid"));
         world.cluster.commit(Command::NodeEdit(EditNode {
@@ -753,7 +757,7 @@ async fn freshness_is_counted_without_asking() {
             Some((dead, false))
         );
         assert!(now.ages.within(120) == 2, "{now:?}");
-        // In fault it is no news any more.
+        // A node with a fault counts as recovering, not as stale.
         eventually(|| world.record(dead).maintenance).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
         let now = report();

@@ -1,5 +1,7 @@
-//! How a history outlives its conductor. That one sends new output to the conductor that would get the node next, the heir.
-//! Whoever gets the node asks all others for more than it has. Copies are in memory only, and each belongs to one tenant.
+//! Replicates console histories so that they survive the failure of a conductor. The owner of a
+//! node sends new output to the heir: the conductor that would own the node next. A new owner asks
+//! all other conductors for output that it lacks. Copies are in memory only, and each belongs to
+//! one tenant.
 
 use baton_config::sections::ConsoleSection;
 use baton_model::console::{Excerpt, History, is_enabled};
@@ -16,15 +18,18 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long a history is kept that nobody needs now. Nova disables and enables a console each time a user asks for it.
+/// How long an unused history is kept. Nova disables and enables a console each time a user
+/// requests it.
 pub(super) const LINGER: Duration = Duration::from_secs(60);
-/// Between two looks for new output, and for copies to erase. A crash loses as much again until its takeover.
+/// Interval for sending new output and for erasing stale copies. A crash loses the output of this
+/// interval, plus the output until the takeover.
 const EVERY: Duration = Duration::from_millis(500);
-/// For one request: 1 MiB at 4 Mbit/s.
+/// Timeout of one request: enough for 1 MiB at 4 Mbit/s.
 const CALL_MAX: Duration = Duration::from_secs(2);
-/// How long a console waits for its history: 1,000 full ones at 200 Mbit/s.
+/// How long a console waits for its history: enough for 1,000 full histories at 200 Mbit/s.
 const FETCH_MAX: Duration = Duration::from_secs(10);
-/// Requests at once. Proposals use the same connection, and wait behind 2 MiB at most by default.
+/// Maximum of concurrent requests. Proposals share the connection, and by default queue behind at
+/// most 2 MiB.
 const CALLS_MAX: usize = 8;
 
 /// The history of one tenant of a node. Clones share the text.
@@ -47,10 +52,10 @@ pub(crate) struct Copies {
     state: StateView,
     peers: Arc<dyn Peers>,
     bytes_max: usize,
-    /// As many copies as consoles of its own.
+    /// Maximum of histories: the conductor's own consoles, plus the same number of copies.
     count_max: usize,
     calls: Semaphore,
-    /// With when each was last needed here.
+    /// The history of each node, with the time at which this conductor last needed it.
     kept: Mutex<BTreeMap<NodeId, (Kept, Instant)>>,
 }
 
@@ -81,7 +86,7 @@ impl Copies {
         (found.tenant == tenant).then_some(found)
     }
 
-    /// The history of this tenant, as far as it is here.
+    /// Returns the local history of this tenant, or creates an empty history.
     pub(super) fn open(&self, node: NodeId, tenant: LogIndex) -> Kept {
         let kept = self.find(node, tenant).unwrap_or_else(|| Kept {
             node,
@@ -92,7 +97,8 @@ impl Copies {
         kept
     }
 
-    /// Erases what is of a former tenant, too old, or not needed here any more.
+    /// Periodically erases expired output, histories of previous tenants, and histories that this
+    /// conductor no longer needs.
     pub(crate) async fn sweep(this: Weak<Self>, env: Env) {
         loop {
             sleep(EVERY).await;
@@ -111,7 +117,8 @@ impl Copies {
         }
     }
 
-    /// The heir, while the node has this tenant.
+    /// Returns the conductor that would own the node next, or `None` if the node no longer has this
+    /// tenant.
     fn heir(&self, node: NodeId, tenant: LogIndex) -> Option<(ConductorId, Incarnation)> {
         let state = self.state.read();
         let node = state
@@ -121,7 +128,7 @@ impl Copies {
         Some((heir, state.conductor(heir)?.incarnation))
     }
 
-    /// Answers another conductor; `None` refuses.
+    /// Handles a `CopyRequest` from another conductor. Returns `None` to refuse it.
     pub(crate) fn answer(
         &self,
         node: NodeId,
@@ -155,7 +162,8 @@ impl Copies {
         add: Option<Excerpt>,
     ) -> Result<Option<Excerpt>, ()> {
         let _turn = self.calls.acquire().await;
-        // It may have died while this request waited. Its requests must not hold up those of the takeover.
+        // The target may have died while this request waited. Requests to a dead conductor must not
+        // delay the requests of the takeover.
         if !self.others().contains(&to) {
             return Err(());
         }
@@ -185,10 +193,12 @@ impl Copies {
             .collect()
     }
 
-    /// Takes over the history that goes furthest. A conductor that has just started has no copy, and that of an heir lacks the end.
+    /// Fetches newer output from all other conductors. A conductor that has just started has no
+    /// copy, and the copy of an heir lacks the latest output.
     pub(super) async fn fetch(&self, kept: &Kept) {
         let all = async {
-            // One that fails is asked again: the first output from here replaces its copy.
+            // Retry a conductor that fails, because the first output sent from here would replace
+            // its copy.
             let mut left: VecDeque<_> = self.others().into_iter().collect();
             while let Some(other) = left.pop_front() {
                 let end = kept.lock().end();
@@ -205,7 +215,7 @@ impl Copies {
         timeout(FETCH_MAX, all).await.unwrap_or_default();
     }
 
-    /// Keeps the copy of the heir up to date, until it is dropped.
+    /// Keeps the heir's copy up to date, until the future is dropped.
     pub(super) async fn send(&self, kept: &Kept) {
         let (mut last_heir, mut sent, mut pause) = (None, 0, EVERY);
         loop {

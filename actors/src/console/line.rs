@@ -1,4 +1,5 @@
-//! Where the BMC session and the users of one console meet: the history, and the keys that wait for the BMC.
+//! The state shared by the BMC session and the users of one console: the history, and the input
+//! queued for the BMC.
 
 use super::copies::Kept;
 use super::shared::Consoles;
@@ -15,15 +16,16 @@ use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-/// Readers of one console: a team, and not all that the conductor has.
+/// Maximum of readers of one console: enough for a team, but only a part of the conductor's limit.
 const READERS_MAX: usize = 16;
-/// How long a request waits for output, or for room for its keys. The router gives a conductor five seconds.
+/// How long a request waits for output, or for space in the input queue. The router's timeout is
+/// five seconds.
 const WAIT: Duration = Duration::from_secs(3);
 
-/// The problem of a console before its first attempt has ended.
+/// The value of `problem` until the first connection attempt has ended.
 pub(super) const CONNECTING: &str = "connecting to the BMC";
 
-/// See the module.
+/// The shared state of one console.
 pub(crate) struct Line {
     pub(super) all: Arc<Consoles>,
     stream: u64,
@@ -36,16 +38,18 @@ pub(crate) struct Line {
 struct State {
     is_enabled: bool,
     history: Option<(Kept, OwnedSemaphorePermit)>,
-    /// The other conductors were asked for the history. Until then nobody reads it.
+    /// Whether the history was fetched from the other conductors. It cannot be read before that.
     is_fetched: bool,
     boot: Option<Screen>,
-    /// Why there is no session.
+    /// The reason why there is no BMC session.
     problem: Option<String>,
-    /// Of the TCP port, or why there is none; `None` before the first attempt.
+    /// The URL of the TCP port, or the reason why there is no port. `None` before the first attempt
+    /// to bind.
     url: Option<Result<Option<String>, String>>,
     viewer: Option<String>,
     keys: Vec<u8>,
-    /// The last requests that typed. The router repeats one whose answer was lost.
+    /// The ids of the latest input requests, for deduplication: the router retries a request whose
+    /// response was lost.
     typed: VecDeque<RequestId>,
 }
 
@@ -83,7 +87,8 @@ impl Line {
         }
     }
 
-    /// The history, if the conductor has room for it.
+    /// Enables the console and returns its history, or `None` if the conductor has reached
+    /// `consoles_max`.
     pub(super) fn enable(&self, node: NodeId, tenant: LogIndex) -> Option<Kept> {
         let mut state = self.state();
         let place = match state.history.take() {
@@ -105,7 +110,8 @@ impl Line {
         }
     }
 
-    /// Waits until new output has its place.
+    /// Waits until the history is fetched, so that new output can be appended, or until the console
+    /// is disabled.
     pub(super) async fn fetched(&self) {
         self.until(|state| (state.is_fetched || !state.is_enabled).then_some(()))
             .await;
@@ -138,7 +144,8 @@ impl Line {
         self.state().url = Some(url);
     }
 
-    /// Keys do not wait for the next session: the machine may show another prompt by then.
+    /// Sets the connection problem and discards queued input, because the machine may show another
+    /// prompt in the next session.
     pub(super) fn set_problem(&self, problem: Option<String>) {
         self.change(|state| {
             state.problem = problem;
@@ -146,7 +153,7 @@ impl Line {
         });
     }
 
-    /// Room for one more reader.
+    /// Acquires the permits for one more reader, of this console and of the conductor.
     pub(super) fn admit(&self) -> Result<[SemaphorePermit<'_>; 2], Refused> {
         let full = |what| Refused::new(429, format!("This {what} has too many readers."));
         let here = self.readers.try_acquire().map_err(|_| full("console"))?;
@@ -159,7 +166,8 @@ impl Line {
         ])
     }
 
-    /// Looks at the history. If the console was closed meanwhile, the router asks again.
+    /// Calls `read` with the history. If the console was closed meanwhile, returns `NotOwner`, so
+    /// that the router retries.
     pub(super) fn history<T>(&self, look: impl FnOnce(&History) -> T) -> Result<T, NodeError> {
         let state = self.state();
         let (kept, _) = state.history.as_ref().ok_or(NodeError::NotOwner(None))?;
@@ -176,7 +184,7 @@ impl Line {
         .await;
     }
 
-    /// Queues all keys or none; waits for room.
+    /// Queues all of `keys` at once, waiting until the input queue has enough space.
     pub(super) async fn press(&self, keys: &[u8], id: Option<&RequestId>) -> Result<(), NodeError> {
         self.until(|state| {
             if id.is_some_and(|id| state.typed.contains(id)) {
@@ -200,7 +208,7 @@ impl Line {
         .await
     }
 
-    /// Answers a user of a console that the record calls enabled.
+    /// Handles a user's request for a console that is enabled in the node record.
     pub(crate) async fn answer(
         &self,
         id: RequestId,
@@ -215,7 +223,7 @@ impl Line {
             return Err(NodeError::NotOwner(None));
         }
         match request {
-            // `Copies` gets these before they reach a node.
+            // `Copies` handles these requests before they reach a node actor.
             ConsoleRequest::Copy(_) => Err(NodeError::NotOwner(None)),
             ConsoleRequest::Viewer => {
                 let known = self.until(|state| match state.problem.as_deref() {
@@ -308,7 +316,7 @@ impl Terminal for Line {
         }))
     }
 
-    /// A conductor that is cut off must not take the console back from the next one.
+    /// A partitioned conductor must not take the console back from the new owner.
     fn has_priority(&self) -> bool {
         self.state().is_enabled && !self.all.lease.remaining().is_zero()
     }

@@ -1,6 +1,8 @@
-//! The serial console of a node on its conductor. One BMC session serves the timeline during a boot and all users.
+//! The serial console of a node on its conductor. One BMC session serves all users, and the node's
+//! timeline during a boot.
 //!
-//! Everything here follows from the node's record, so the next conductor builds the same. It gets the history from `copies`.
+//! The state of a console is derived from the node record, so a new owner can rebuild it. The
+//! history comes from `copies`.
 
 mod copies;
 mod line;
@@ -20,17 +22,18 @@ use shared::Task;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two reports of what a booting machine has printed.
+/// Interval between reports of the output of a booting machine.
 const TELL_EVERY: Duration = Duration::from_secs(1);
 
 /// The console of one machine for one tenant. Dropping it ends the session and all connections.
 pub(crate) struct Console {
     pub(crate) tenancy: Tenancy,
     pub(crate) line: Arc<Line>,
-    /// With the reason for its login: a refused one is not repeated without a new reason.
+    /// The BMC session, with the `login_reason` at its start. A refused login is retried only after
+    /// `login_reason` changes.
     session: Option<(ConsoleTarget, LogIndex, Task)>,
     boot: Option<Task>,
-    /// While it is enabled.
+    /// The task that serves the TCP port. Set while the console is enabled.
     port: Option<(Service, Task)>,
     linger: Option<Task>,
 }
@@ -47,14 +50,14 @@ impl Console {
         }
     }
 
-    /// Whether nothing is lost if it is dropped.
+    /// Whether the console can be dropped without losing anything.
     pub(crate) fn is_idle(&self) -> bool {
         self.boot.is_none()
             && self.port.is_none()
             && self.linger.as_ref().is_none_or(Task::is_finished)
     }
 
-    /// Opens it for users, if the conductor has room.
+    /// Enables the console for users, unless the conductor has reached `consoles_max`.
     pub(crate) fn enable(&mut self, node: NodeId, port: Service) {
         if self.port.as_ref().is_none_or(|(has, _)| *has != port)
             && let Some(kept) = self.line.enable(node, self.tenancy.since)
@@ -84,7 +87,7 @@ impl Console {
         }
     }
 
-    /// Tells the last lines whenever there are new ones, or stops that.
+    /// Calls `report` with the last lines whenever there is new output. `None` stops the reports.
     pub(crate) fn report_boot(&mut self, tell: Option<impl Fn(String) + Send + 'static>) {
         let Some(tell) = tell else {
             self.boot = None;
@@ -108,7 +111,8 @@ impl Console {
         }
     }
 
-    /// Keeps a session with this BMC while somebody needs one. An error says why there must be none.
+    /// Keeps a session with the BMC while the console is enabled or a boot is reported. An `Err` in
+    /// `target` is the reason why no session may be opened.
     pub(crate) fn connect(&mut self, target: Result<ConsoleTarget, String>, login: LogIndex) {
         match target {
             Ok(_) if self.boot.is_none() && self.port.is_none() => self.session = None,

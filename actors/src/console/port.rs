@@ -1,5 +1,6 @@
-//! The TCP port of a console, as Nova's proxies expect it: plain bytes both ways, or VNC. It has no login, so only listed
-//! addresses may connect, and they get nothing that was printed before.
+//! The TCP port of a console, as Nova's proxies expect it: raw bytes in both directions, or VNC.
+//! The port has no authentication, so only listed addresses may connect, and clients receive no
+//! earlier output.
 
 use super::line::Line;
 use super::shared::Consoles;
@@ -16,20 +17,21 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// Between two attempts to get a port, a connection or the lease. The API waits three seconds for the port.
+/// Delay between attempts to bind a port, to accept a connection, or to check the lease. The API
+/// waits three seconds for the port.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What is behind the port.
+/// The protocol served on the port.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Service {
-    /// With `ipmi_terminal_port`.
+    /// A serial console, with the value of `ipmi_terminal_port`.
     Serial(Option<u16>),
     Vnc(ConsoleTarget),
     /// A graphical console without VNC has no port.
     Nothing,
 }
 
-/// Serves until it is dropped, which closes all connections.
+/// Serves the port until the future is dropped, which closes all connections.
 pub(super) async fn serve(line: Arc<Line>, service: Service) {
     let all = &line.all;
     let (ip, port, vnc) = match (all.options.socat_address, service) {
@@ -88,7 +90,8 @@ async fn bind(
         (None, Some(ranges)) if !ranges.is_empty() => ranges.iter().cloned().flatten().collect(),
         _ => vec![port.unwrap_or(0)],
     };
-    // A token of Nova names a port. With the lowest free one, an old token would soon lead to another machine.
+    // Start at a random port. A Nova console token names a port, so with the lowest free port an
+    // old token would soon lead to another machine.
     let first = usize::try_from(all.env.entropy.next_u64() % ports.len() as u64);
     ports.rotate_left(first.unwrap_or(0));
     let addresses: Vec<SocketAddr> = ports.into_iter().map(|port| (ip, port).into()).collect();
@@ -97,14 +100,16 @@ async fn bind(
     Ok((listener, address))
 }
 
-/// Waits while this conductor is cut off: the machine may have another tenant by now.
+/// Waits while this conductor has no valid lease, because the machine may have another tenant by
+/// now.
 async fn lease(line: &Line) {
     while !line.has_priority() {
         sleep(PAUSE).await;
     }
 }
 
-/// Ends when this conductor is cut off, for the same reason.
+/// Relays a VNC connection. Ends when this conductor loses its lease, because the machine may then
+/// get another tenant.
 async fn relay_vnc(
     line: &Line,
     target: &ConsoleTarget,
@@ -143,7 +148,8 @@ async fn relay(line: &Line, mut stream: TcpStream) -> Result<(), Box<dyn Error +
                 .await?
                 .is_err()
         {
-            // The reason has the address and the user of the BMC, which a tenant must not learn.
+            // The error contains the address and the user name of the BMC, which a tenant must not
+            // see.
             let notice = b"\r\n[the console is not connected; nothing was typed]\r\n";
             timeout(idle, stream.write_all(notice)).await??;
         }

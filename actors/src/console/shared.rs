@@ -10,14 +10,16 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Boots that are read at once. Each takes a socket here, and one of the few sessions of its BMC.
+/// Maximum of boots whose output is read at once. Each needs a socket, and one of the few sessions
+/// of its BMC.
 const BOOTS_MAX: usize = 256;
-/// Readers of all consoles. A connection between conductors carries 1024 requests at once, and power requests need room in it.
+/// Maximum of readers of all consoles. A peer connection carries 1024 concurrent requests, and some
+/// must stay free for power requests.
 const READERS_MAX: usize = 512;
 
 pub(super) type Task = AbortOnDropHandle<()>;
 
-/// See the module.
+/// The resources shared by all consoles of a conductor.
 pub(crate) struct Consoles {
     pub(super) options: ConsoleSection,
     pub(super) env: Env,

@@ -1,4 +1,4 @@
-//! How a node actor keeps the serial console in line with the record.
+//! Keeps the serial console of a node actor consistent with the node record.
 
 use super::{Ask, NodeActor};
 use crate::console::{Console, Service};
@@ -16,13 +16,15 @@ use baton_model::port::console::ConsoleRequest;
 use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest, PRINTS};
 
 impl NodeActor {
-    /// Has a session while the console is enabled or the machine boots the ramdisk, and only then: a BMC has few sessions.
+    /// Keeps a console session only while the console is enabled or the machine boots the ramdisk,
+    /// because a BMC has few sessions.
     pub(super) fn update_console(&mut self, ctx: &Context<Self>) {
         let record = self.core.record().clone();
-        // Before this level, `tenant_since` does not tell the histories of tenants apart.
+        // Below feature level 2, `tenant_since` does not distinguish the histories of different
+        // tenants.
         let enabled =
             is_enabled(&record) && self.is_owner() && self.shared.state.read().level() >= 2;
-        // In maintenance, whoever works on the machine may want its console in another program.
+        // During maintenance, an operator may need the console for another program.
         let boots = !record.maintenance
             && Ramdisk::is_awaited(&record)
             && (enabled || PowerDriver::of(&record) == PowerDriver::Ipmi);
@@ -54,7 +56,7 @@ impl NodeActor {
         console.report_boot((boots && target.is_ok()).then_some(move |lines| {
             let request = NodeRequest::Seen(format!("{PRINTS}: {lines}").into());
             let id = RequestId("console".into());
-            // The next lines come soon.
+            // A lost report is harmless, because the next lines follow soon.
             drop(node.try_send(Ask { id, request }));
         }));
         console.connect(target, record.login_reason);
@@ -64,7 +66,8 @@ impl NodeActor {
         self.shared.state.read().owner(self.core.record()) == Some(self.shared.lease.me())
     }
 
-    /// The BMC by the keys of this console interface, whatever the power interface is; or why it must be left alone.
+    /// Returns the BMC as given by the `driver_info` keys of this console interface, regardless of
+    /// the power interface, or the reason why the BMC must not be contacted.
     fn console_target(&self, interface: &str) -> Result<ConsoleTarget, String> {
         let record = self.core.record();
         if record.login_refused.is_some() {

@@ -1,4 +1,4 @@
-//! How a node actor carries out what its core decides.
+//! Carries out the effects that the node core returns.
 
 use super::{NodeActor, Place};
 use crate::probe;
@@ -22,13 +22,16 @@ use baton_model::port::node::EndedWork;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How long a read for a waiting user may take, queueing included: as long as a slow BMC may take for one.
+/// Timeout of a read for a waiting user, including queueing. A slow BMC can take this long for one
+/// read.
 const READ_PATIENCE_USER: Duration = Duration::from_secs(30);
 
-/// The same for a read that nobody waits for. Half of the core's own bound for a lost answer.
+/// Timeout of a background read, including queueing. Half of the time after which the core
+/// considers a response lost.
 pub(crate) const READ_PATIENCE: Duration = Duration::from_secs(60);
 
-/// The same for a read of a hundred resources, with room left before the core takes its answer for lost.
+/// Timeout of a call that reads about a hundred resources. Shorter than the time after which the
+/// core considers the response lost.
 pub(crate) const WALK_PATIENCE: Duration = Duration::from_secs(120);
 
 /// How long a call may take, queueing included.
@@ -101,7 +104,7 @@ impl NodeActor {
             }
             Effect::Answer { asker, answer } => {
                 if let Some(sender) = self.askers.remove(&asker) {
-                    // Whoever asked may have gone; then nobody needs the answer.
+                    // The caller may have stopped waiting; the response is then discarded.
                     drop(sender.send(answer));
                 }
             }
@@ -153,7 +156,8 @@ impl NodeActor {
         self.place.get_or_insert_with(find).clone()
     }
 
-    /// Has something done in the machine. The sync pool is for BMCs; an agent answers one conductor only.
+    /// Sends a call to the agent in the machine. It bypasses the sync pool, which is for BMCs: only
+    /// one conductor calls an agent.
     fn ask_agent(&self, ticket: Ticket, call: &AgentCall, ctx: &mut Context<Self>) {
         let record = self.core.record();
         let (lease, asked) = (&self.shared.lease, Call::Agent(call.clone()));
@@ -203,7 +207,7 @@ impl NodeActor {
                 return;
             }
         };
-        // What only ends a session does no harm to whoever the machine belongs to.
+        // Ending a session is harmless even if the machine belongs to another node.
         if !matches!(call, Call::EndSession(_))
             && let Some(error) = self.trespass(&place)
         {
@@ -249,7 +253,8 @@ impl NodeActor {
         }
     }
 
-    /// Why this machine must not be touched for this node: it is another node's.
+    /// Returns an error if the machine belongs to another node, so that this node must not use the
+    /// BMC.
     fn trespass(&self, place: &Place) -> Option<BmcError> {
         let machine = place.machine?;
         let state = self.shared.state.read();
@@ -273,7 +278,7 @@ impl NodeActor {
         })
     }
 
-    /// Tells the pool what the record knows of a refused login, before anything is asked.
+    /// Notifies the sync pool of a refused login in the node record, before any call is submitted.
     pub(super) fn bar(&self) {
         if let Some(bar) = Bar::of(self.core.record(), self.shared.prefix)
             && self.shared.pool.try_send(bar).is_err()
@@ -282,7 +287,8 @@ impl NodeActor {
         }
     }
 
-    /// Answers a call that never left, after the core's present step is done.
+    /// Fails a call that was never sent. The error is delivered after the core has handled its
+    /// current input.
     fn answer_later(&self, ticket: Ticket, error: ReadError, ctx: &mut Context<Self>) {
         ctx.run_later(Duration::ZERO, move |actor, ctx| {
             let input = Input::Answer {
@@ -294,14 +300,16 @@ impl NodeActor {
         });
     }
 
-    /// The operator changed how the machine is reached: old sessions end, and the auth breaker closes. What waits for the
-    /// same machine leaves with the new credentials; what waits for another one never leaves.
+    /// Handles a change of `driver_info`: ends old BMC sessions and closes the authentication
+    /// circuit breaker. Queued calls are sent with the new credentials if the machine is the same,
+    /// and are never sent otherwise.
     fn driver_info_changed(&mut self) {
         let old = self.place.take().and_then(Result::ok);
         let new = self.place().ok();
         let stays = matches!((&old, &new), (Some(old), Some(new))
             if old.endpoint == new.endpoint && old.machine == new.machine);
-        // A node that was kept from its BMC, which is another node's, has nothing to leave there.
+        // A node that was never allowed to use the BMC, because it belongs to another node, has no
+        // session to close.
         if !stays
             && let Some(old) = &old
             && self.bmc.take_if(|bmc| *bmc == old.endpoint.bmc).is_some()
@@ -483,11 +491,12 @@ impl NodeActor {
     }
 }
 
-/// Moves a wake-up that is some time away to the next quarter of a second. So nodes wake in groups, and the threads between
-/// them and their BMCs wake once for each group, which is most of what a read costs.
+/// Rounds a distant wake-up time up to the next quarter of a second. Nodes then wake in groups, and
+/// the threads that carry their BMC calls wake once per group; these wake-ups are most of the cost
+/// of a read.
 fn together(at: Mono, now: Mono) -> Mono {
     const GROUP_MS: u64 = 256;
-    /// Somebody may wait for what is nearer.
+    /// Earlier wake-ups are not delayed, because a user may be waiting for them.
     const FAR: Duration = Duration::from_secs(5);
     if at.since(now) < FAR {
         return at;

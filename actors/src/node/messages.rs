@@ -1,15 +1,15 @@
-//! What a node actor is told.
+//! The messages that a node actor receives.
 
 use actix::Message;
 use baton_model::ids::RequestId;
 use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest};
 
-/// The record may have changed. Carries nothing: the actor looks itself.
+/// The node record may have changed. The actor reads it from the replicated state.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Poke;
 
-/// The node is no longer owned here, or no more at all.
+/// Stops the actor: the node has another owner or was deleted.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Retire;
@@ -20,6 +20,6 @@ pub struct Retire;
 pub struct Ask {
     /// The API request's id.
     pub id: RequestId,
-    /// What is wanted.
+    /// The requested operation.
     pub request: NodeRequest,
 }

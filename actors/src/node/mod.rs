@@ -1,7 +1,8 @@
-//! The node actor: one per owned node. It carries out what the node core decides, and decides nothing itself.
+//! The node actor: one per owned node. It carries out the decisions of the node core and makes none
+//! itself.
 //!
-//! It holds nothing that is not in the replicated record, save what a read or two will tell again. So it may die at any
-//! instruction: its conductor builds it anew.
+//! All its state is in the replicated record, or can be restored with a few BMC reads. So it may
+//! panic at any point: the conductor actor rebuilds it.
 
 mod console;
 pub(crate) mod effects;
@@ -33,8 +34,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Messages that may wait for one node actor. Its work sends it at most one report at a time; the rest are requests and
-/// pokes, which are refused or repeated when it is full.
+/// Mailbox capacity of a node actor. Its work has at most one report pending; the other messages
+/// are requests and pokes, which are refused or retried if the mailbox is full.
 pub const MAILBOX: usize = 64;
 
 /// Owns one node: its lock, its state and its timer.
@@ -43,17 +44,17 @@ pub struct NodeActor {
     shared: Arc<Shared>,
     core: NodeCore,
     timer: Option<(Mono, SpawnHandle)>,
-    /// Where its `driver_info` says that its machine is, worked out when first needed.
+    /// The BMC according to `driver_info`, resolved on first use.
     place: Option<Result<Place, DriverInfoError>>,
     bmc: Option<BmcKey>,
     askers: BTreeMap<Asker, oneshot::Sender<Result<NodeAnswer, NodeError>>>,
     next_asker: Asker,
     console: Option<Box<Console>>,
-    /// What was noted last of how fresh the node is.
+    /// The freshness of the node as last published to `Shared`.
     noted: Option<(Watch, Option<Mono>)>,
 }
 
-/// A node's machine, and the names that others know it by.
+/// The BMC of a node, and the keys that identify it in the sync pool and among nodes.
 #[derive(Clone)]
 struct Place {
     target: BmcTarget,
@@ -64,7 +65,7 @@ struct Place {
 }
 
 impl NodeActor {
-    /// An actor for a node that this conductor owns from now on.
+    /// Creates the actor for a node that this conductor has started to own.
     #[must_use]
     pub fn new(shared: Arc<Shared>, record: Arc<NodeRecord>, first: FirstRead) -> Self {
         let knobs = shared.knobs();
@@ -84,10 +85,10 @@ impl NodeActor {
         }
     }
 
-    /// Hands one input to the core and carries out what comes back.
+    /// Passes one input to the core and carries out the resulting effects.
     fn step(&mut self, input: Input, ctx: &mut Context<Self>) {
         let knobs = self.shared.knobs();
-        // What the core is told is about the record that it has when it decides.
+        // The context must describe the record that the core has when it decides.
         let record = match &input {
             Input::Record(record) => record.clone(),
             _ => self.core.record().clone(),
@@ -114,7 +115,8 @@ impl NodeActor {
         }
     }
 
-    /// Hands in the record as it is now. Always before a reply, so that the core decides on what was applied.
+    /// Passes the current record to the core if it has changed. Called before each proposal result,
+    /// so that the core decides on the applied state.
     fn refresh(&mut self, ctx: &mut Context<Self>) {
         let record = self.shared.state.read().node(self.id).cloned();
         if let Some(record) = record.filter(|record| record.revision > self.core.record().revision)
@@ -131,7 +133,7 @@ impl Drop for NodeActor {
     }
 }
 
-/// The objects that the work of the node reads.
+/// Returns the stored objects that the node's current work reads.
 fn written(shared: &Shared, knobs: &core::Knobs, record: &NodeRecord) -> Vec<Arc<Object>> {
     match (record.provision_state, &knobs.cleaning_runbooks) {
         (ProvisionState::Inspecting | ProvisionState::InspectWait, _) => {
@@ -202,7 +204,8 @@ impl Handler<Poke> for NodeActor {
 
     fn handle(&mut self, _: Poke, ctx: &mut Self::Context) {
         self.refresh(ctx);
-        // Not only the record counts: who owns the node, and whether the holder of its lock lives, may have changed.
+        // Wake the core even if the record is unchanged: the owner of the node, or the liveness of
+        // the lock holder, may have changed.
         self.step(Input::Wake, ctx);
     }
 }
@@ -214,7 +217,7 @@ impl Handler<Retire> for NodeActor {
 
     fn handle(&mut self, _: Retire, ctx: &mut Self::Context) {
         for (_, asker) in std::mem::take(&mut self.askers) {
-            // Whoever asked may have gone; then nobody needs the answer.
+            // The caller may have stopped waiting; the response is then discarded.
             drop(asker.send(Err(NodeError::NotOwner(None))));
         }
         self.forget_bmc();
@@ -222,7 +225,7 @@ impl Handler<Retire> for NodeActor {
     }
 }
 
-// --- Ask ----------------------------------------------------------------------------------------
+// --- HandleRequest -------------------------------------------------------------------------------
 
 impl Handler<Ask> for NodeActor {
     type Result = ResponseFuture<Result<NodeAnswer, NodeError>>;
@@ -271,8 +274,9 @@ impl Handler<BmcReport> for NodeActor {
     }
 }
 
-/// What a failed job means for the core: a refusal that stands for a BMC's own error counts as that error, one that only
-/// speaks of queues says nothing about the BMC. Either way its words reach the operator.
+/// Converts the failure of a pool job for the core. A refusal caused by an earlier BMC error counts
+/// as that error; a refusal caused by queueing does not count against the BMC. In both cases the
+/// operator sees the refusal's message.
 fn read_error(failure: Failure) -> ReadError {
     match failure {
         Failure::Bmc(error) => ReadError::Bmc(error),

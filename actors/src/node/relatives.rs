@@ -1,4 +1,5 @@
-//! Switching the parent or the children of a node: asked through their owners, awaited in the replicated state.
+//! Switches the power of a node's parent or children: sends the requests to their owners, and waits
+//! for the results in the replicated state.
 
 use super::NodeActor;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
@@ -12,10 +13,10 @@ use futures_util::future::try_join_all;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two looks at a relative's record: an edge is seen this much late.
+/// Interval for polling the record of a relative. A change is noticed at most this late.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Asks one relative, and waits until it is there.
+/// Sends a power request to one relative, and waits until it has reached the requested state.
 async fn switch(
     gateway: Arc<dyn NodeGateway>,
     state: StateView,
@@ -41,7 +42,7 @@ async fn switch(
         let found = state.read().node(relative).cloned();
         match found.map(|record| standing(&record, &id, request)) {
             Some(Standing::Waiting) => tokio::time::sleep(LOOK_EVERY).await,
-            // A node that was deleted meanwhile shares nothing any more.
+            // A node that was deleted meanwhile no longer shares its power with this node.
             Some(Standing::There) | None => return Ok(()),
             Some(Standing::Failed(why)) => return failed(&why),
         }

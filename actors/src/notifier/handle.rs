@@ -1,4 +1,4 @@
-//! What the rest of the process sees of the notifier, without waiting for it.
+//! A view of the notifier that other components read without sending it a message.
 
 use baton_model::env::Env;
 use baton_model::node::power::PowerRequest;
@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The notifier's statistics and race guard, as of its last look.
+/// The notifier's statistics and race guard, as of its last round.
 pub struct NotifierView {
     env: Env,
     state: StateView,
@@ -20,8 +20,8 @@ pub struct NotifierView {
 }
 
 impl NotifierView {
-    /// A view of a notifier that has not looked yet. `window` bounds how long the compute service may be refused; zero
-    /// never refuses it.
+    /// Creates an empty view. `window` limits how long a power request from Nova may be refused
+    /// because it contradicts a pending event; zero disables these refusals.
     #[must_use]
     pub fn new(env: Env, state: StateView, window: Duration, is_sending: bool) -> Self {
         Self {

@@ -1,9 +1,11 @@
-//! The notifier: the seat of the outbox in a conductor. Tells the compute service what changed, for the nodes owned here.
+//! The notifier: the actor around the outbox. Sends the power events of this conductor's nodes to
+//! Nova.
 //!
-//! All decisions are those of [`Outbox`]; this actor feeds it with what was applied and with answers, and carries out what
-//! it says. It looks when an event came or went, when the core asked for it, and now and then at everything. Nobody waits
-//! for it: a slow or dead compute service costs other actors nothing. Without a compute client it only watches, so that
-//! an operator sees what is not being sent.
+//! [`Outbox`] makes all decisions; this actor passes it the applied changes and Nova's responses,
+//! and carries out the results. It runs a round when an event is added or removed and when the
+//! outbox's timer expires, and periodically rescans all events. No other actor waits for it, so a
+//! slow or dead Nova delays nothing else. Without a Nova client it only tracks the events, so that
+//! an operator can see what is not sent.
 
 mod handle;
 
@@ -26,16 +28,18 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
-/// Messages that may wait: answers to the requests and proposals under way, and the feed's wake-ups, one at a time.
+/// Mailbox capacity: for the results of requests and proposals in flight, and for one notification
+/// from the feed at a time.
 const MAILBOX: usize = 64;
-/// Least time between two looks that the core asks for.
+/// Minimum delay of a round that the outbox's timer triggers.
 const LOOK_PACE: Duration = Duration::from_millis(10);
-/// How often everything is looked at, for what no change of an event tells: a pin or a group moved a node.
+/// Interval for rescanning all events. A pin or a group change moves a node without changing its
+/// event.
 const RESCAN_EVERY: Duration = Duration::from_secs(10);
-/// How often statistics are published while nothing happens, and at most how often while much does.
+/// Interval for publishing statistics, whether the notifier is idle or busy.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
 
-/// Tells the compute service about power changes.
+/// Sends power events to Nova.
 pub struct NotifierActor {
     shared: Arc<Shared>,
     compute: Option<Arc<dyn Compute>>,
@@ -43,7 +47,7 @@ pub struct NotifierActor {
     view: Arc<NotifierView>,
     runtime: Handle,
     core: Outbox,
-    /// How long the client may take in all before its request counts as failed.
+    /// The total time that the client may take before its request counts as failed.
     request_max: Duration,
     session: Session,
     rescan_at: Mono,
@@ -55,7 +59,8 @@ pub struct NotifierActor {
 }
 
 impl NotifierActor {
-    /// A notifier that sends with `compute` on `runtime`. `feed` has to be registered with the state machine.
+    /// A notifier that sends with `compute` on `runtime`. `feed` has to be registered with the
+    /// state machine.
     #[must_use]
     pub fn new(
         shared: Arc<Shared>,
@@ -73,7 +78,7 @@ impl NotifierActor {
             view,
             runtime,
             core: Outbox::new(settings),
-            // A request may ask for a token, be refused, ask again, and be sent again.
+            // One request may fetch a token, be refused, fetch a new token, and be sent again.
             request_max: settings.handover_wait * 5,
             rescan_at: Mono(0),
             published_at: None,
@@ -84,13 +89,13 @@ impl NotifierActor {
         }
     }
 
-    /// Starts it on the current arbiter. The process ends with it.
+    /// Starts the actor on the current arbiter. The process exits if the actor ends.
     #[must_use]
     pub fn open(self, vitals: &Vitals) -> Addr<Self> {
         vital::start(vitals, "the notifier", MAILBOX, self)
     }
 
-    /// The one path: see what changed, send what is due, tell the log.
+    /// Runs one round: reads the changes, sends the events that are due, and proposes the results.
     fn look(&mut self, ctx: &mut Context<Self>) {
         let now = self.shared.env.clock.now();
         self.refresh(now);
@@ -144,7 +149,7 @@ impl NotifierActor {
         let Batch { id, events } = batch;
         let (shared, session) = (self.shared.clone(), self.session);
         let request_max = self.request_max;
-        // A task in a task, so that a panic in the client ends as an answer too.
+        // A second task awaits this task, so that a panic in the client also produces a result.
         let request = self.runtime.spawn(async move {
             if planted("lost-events") && id > 1 {
                 return Ok(Ok(vec![ItemResult(200); events.len()]));
@@ -184,7 +189,8 @@ impl NotifierActor {
     }
 
     fn claim(&mut self, now: Mono, ctx: &Context<Self>) {
-        // Without a lease the claim would be refused, or be followed by one of the next life.
+        // Without a lease the claim would be refused, or be superseded by a claim of the next
+        // session.
         if self.claiming || now >= self.shared.lease.until() {
             return;
         }
@@ -255,7 +261,8 @@ impl NotifierActor {
         }
     }
 
-    /// One timer: for what the core waits for, and for fresh statistics.
+    /// Sets the single timer to the outbox's next deadline or the next publication of statistics,
+    /// whichever is earlier.
     fn wake_later(&mut self, now: Mono, ctx: &mut Context<Self>) {
         let wanted = self.core.wake_at(now).filter(|_| self.compute.is_some());
         let wait = wanted.map_or(PUBLISH_EVERY, |at| at.since(now).min(PUBLISH_EVERY));
@@ -312,9 +319,9 @@ impl StreamHandler<Changed> for NotifierActor {
     }
 }
 
-// --- Answered -----------------------------------------------------------------------------------
+// --- BatchSent -----------------------------------------------------------------------------------
 
-/// A request ended.
+/// The result of sending a batch of power events to Nova.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 struct Answered {
@@ -348,7 +355,7 @@ impl Handler<Answered> for NotifierActor {
 
 // --- Checked ------------------------------------------------------------------------------------
 
-/// A read-back ended.
+/// The result of reading power states back from Nova.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 struct Checked(Result<Vec<ServerPower>, ComputeError>);
@@ -376,7 +383,7 @@ enum Proposal {
     Report,
 }
 
-/// A proposal ended; the state tells how.
+/// A proposal has finished. Its effect is visible in the replicated state.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 struct Proposed {
@@ -395,13 +402,14 @@ impl Handler<Proposed> for NotifierActor {
                 self.releasing = false;
                 if applied {
                     self.core.released();
-                    // What came back meanwhile is sent here after all.
+                    // Rescan, so that events of nodes that have returned to this conductor
+                    // meanwhile are sent from here.
                     self.rescan_at = Mono(0);
                 }
             }
         }
-        // What was applied is in the feed already. What was not is proposed again with the next look, a second later at
-        // most: the proposer has tried for long enough.
+        // The changes of an applied proposal are already in the feed. A failed proposal is retried
+        // in the next round, at most a second later, because the proposer has already retried it.
         if applied {
             self.look(ctx);
         }
@@ -426,8 +434,8 @@ impl Handler<ConfigureOutbox> for NotifierActor {
 
 // --- Idle ---------------------------------------------------------------------------------------
 
-/// Whether nothing of this notifier's is under way and all its events are told or handed over: a conductor that drains may
-/// end then, and its successors need not wait for requests of its own.
+/// Asks whether the notifier has nothing in flight and all its events are delivered or handed over.
+/// A draining conductor may then exit, and the new owners need not wait for its requests.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct IsIdle;

@@ -1,4 +1,4 @@
-//! Tests of the notifier: what leaves the outbox, and what waits.
+//! Tests of the notifier: which events are sent, and which are held back.
 
 use super::*;
 use crate::shared::Lease;
@@ -24,7 +24,7 @@ const ME: Session = Session {
     incarnation: Incarnation(1),
 };
 
-/// A compute service that answers as it is told, and then that all is well.
+/// A fake Nova that returns the scripted responses, and success after those.
 #[derive(Default)]
 struct Nova {
     answers: Mutex<Vec<Result<Vec<ItemResult>, ComputeError>>>,
@@ -137,7 +137,8 @@ impl Bench {
         up(&self.cluster, session);
     }
 
-    /// A node with an instance of the same number, whose power changes now.
+    /// Records a power change of node `n`. Creates the node, with instance `n`, if it does not
+    /// exist.
     fn change(&self, n: u128, state: PowerState) {
         let node = NodeId(Uuid::from_u128(n));
         if self.cluster.state.read().node(node).is_none() {
@@ -209,7 +210,7 @@ async fn failures_are_repeated_and_hopeless_events_become_dead_letters() {
             reason: "503".into(),
             retry_after: None,
         });
-        // The last one is answered first.
+        // The responses are used starting with the last element.
         let mixed = Ok(vec![ItemResult(400), ItemResult(500)]);
         *bench.nova.answers.lock().unwrap() = vec![mixed, down];
         bench.change(1, PowerState::On);

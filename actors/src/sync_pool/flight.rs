@@ -1,4 +1,4 @@
-//! One call to a BMC, from the last check of the lease to its outcome in the pool's landing channel.
+//! One call to a BMC, from the last lease check until its outcome is sent to the pool.
 
 use baton_model::driver::BmcTarget;
 use baton_model::machine::{Answer, BmcCommand, BmcError, BmcSession, Call, PowerAction};
@@ -11,11 +11,11 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// How far beyond its budget a call may run before it is given up. The port promises to end within the budget; this
-/// only keeps a broken promise from holding a place for ever.
+/// How far a call may exceed its budget before it is cancelled. The BMC client must finish within
+/// the budget; this limit only keeps a bug there from occupying a slot forever.
 const OVERTIME: Duration = Duration::from_secs(2);
 
-/// A call that the pool has let leave.
+/// A call that the pool has allowed to start.
 pub(super) struct Flight {
     pub(super) id: JobId,
     pub(super) job: Job,
@@ -25,7 +25,7 @@ pub(super) struct Flight {
     pub(super) lease: Arc<dyn LeaseCheck>,
 }
 
-/// A call that ended.
+/// The result of a finished call.
 #[derive(Debug)]
 pub(super) struct Landed {
     pub(super) id: JobId,
@@ -33,7 +33,7 @@ pub(super) struct Landed {
     pub(super) outcome: Result<Answer, Failure>,
 }
 
-/// Reports the call as lost when it ends in any way but its own: it panicked, was dropped, or overran its budget.
+/// A guard that reports the call as lost if it panics, is dropped, or exceeds its budget.
 struct Landing {
     id: JobId,
     operation: &'static str,
@@ -59,7 +59,7 @@ impl Drop for Landing {
 }
 
 impl Flight {
-    /// Makes the call and sends its outcome home.
+    /// Makes the call and sends its outcome to `results`.
     pub(super) async fn run(self, home: mpsc::UnboundedSender<Landed>) {
         let Job {
             node, epoch, call, ..
@@ -71,7 +71,7 @@ impl Flight {
             started: Instant::now(),
             home: Some(home),
         };
-        // The last look before the call.
+        // The last lease check before the call.
         if !self.lease.may_leave(*node, *epoch, call) {
             landing.land(Err(PoolRefusal::LeaseOver { operation }.into()));
             return;
@@ -79,12 +79,13 @@ impl Flight {
         let mut call = std::pin::pin!(self.call());
         let mut ended = timeout(self.budget, &mut call).await;
         if ended.is_err() {
-            // It counts from now: after a pause of the process, the client's own timers are due too.
+            // The overtime starts now, because after a suspension of the process the client's own
+            // timers have only just expired too.
             ended = timeout(OVERTIME, call).await;
         }
         match ended {
             Ok(result) => landing.land(result.map_err(Failure::Bmc)),
-            // The landing reports it as lost.
+            // Dropping the guard reports the call as lost.
             Err(_) => {
                 tracing::error!(%node, operation, "cancelled a BMC call that exceeded its timeout; please report \
                 this as a bug")
@@ -99,7 +100,7 @@ impl Flight {
         }
         if *call == Call::LogIn {
             let started = Instant::now();
-            // A session that cannot be closed is given up all the same.
+            // The session is abandoned even if it cannot be closed.
             timeout(self.budget / 2, self.machines.forget(&self.target))
                 .await
                 .ok();

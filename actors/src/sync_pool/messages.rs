@@ -1,4 +1,4 @@
-//! What the sync pool is told and what it sends back.
+//! The messages that the sync pool receives and sends.
 
 use actix::{Message, Recipient};
 use baton_model::driver::BmcTarget;
@@ -11,20 +11,21 @@ use tokio::sync::oneshot;
 
 // --- Submit -------------------------------------------------------------------------------------
 
-/// Asks for one conversation with a BMC. Exactly one [`BmcReport`] follows, unless the asker's mailbox is closed.
+/// Submits one call to a BMC. Exactly one [`BmcReport`] follows, unless the caller's mailbox is
+/// closed.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub struct Submit {
-    /// What to do, for whom, until when.
+    /// The call, its node, its priority and its deadline.
     pub job: Job,
     /// How to reach the BMC.
     pub target: BmcTarget,
-    /// Who gets the report. It needs a recipient of its own: a mailbox has room for one message of each recipient beside its
-    /// capacity, so the report arrives however full the mailbox is.
+    /// The recipient of the report. Must be a fresh `Recipient`: each may send one message beyond
+    /// the mailbox capacity, so the report arrives even if the mailbox is full.
     pub reply_to: Recipient<BmcReport>,
 }
 
-/// The end of one submitted job.
+/// The result of one submitted job.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct BmcReport(pub Report);
@@ -35,33 +36,34 @@ pub struct BmcReport(pub Report);
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub struct Probe {
-    /// What to do, for whom, until when.
+    /// The call, its node, its priority and its deadline.
     pub job: Job,
     /// How to reach the BMC.
     pub target: BmcTarget,
-    /// Who gets the report.
+    /// The channel for the report.
     pub reply_to: oneshot::Sender<Report>,
 }
 
 // --- Forget -------------------------------------------------------------------------------------
 
-/// A node was deleted, handed over, or has another BMC now: its waiting jobs are refused and what was learned about the
-/// BMC is dropped.
+/// Removes a node from a BMC, because the node was deleted, was handed over, or has another BMC
+/// now. Its queued jobs are refused, and the pool's state for the BMC is dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Forget {
     /// The BMC.
     pub bmc: BmcKey,
-    /// The node that leaves it.
+    /// The node that no longer uses the BMC.
     pub node: NodeId,
-    /// The target whose warm session ends.
+    /// The target whose cached BMC session is closed.
     pub target: BmcTarget,
 }
 
 // --- CredentialsChanged -------------------------------------------------------------------------
 
-/// An operator changed `driver_info`: the auth breaker closes, the next job of any priority is let through, and what
-/// waits to leave will leave with the new credentials: the old ones, refused, would open the breaker again.
+/// An operator changed `driver_info`. The authentication circuit breaker closes, and the next job
+/// of any priority may start. Queued jobs get the new credentials, because a refusal of the old
+/// credentials would open the breaker again.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct CredentialsChanged {
@@ -71,29 +73,29 @@ pub struct CredentialsChanged {
     pub node: NodeId,
     /// How the BMC is reached from now on.
     pub new: BmcTarget,
-    /// The old target, whose warm session ends; `None` if it is not known.
+    /// The old target, whose cached BMC session is closed; `None` if it is not known.
     pub old: Option<BmcTarget>,
 }
 
-// --- Bar ----------------------------------------------------------------------------------------
+// --- BlockLogin ----------------------------------------------------------------------------------
 
-/// The record of a node says that its BMC refused the login: another conductor was told so, or this one in a former life.
-/// The pool does not try again before it would have after a refusal of its own.
+/// Reports that, according to the node record, the BMC refused a login by another conductor or by
+/// an earlier session of this conductor. The pool backs off as if its own login had been refused.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Bar {
     /// The node.
     pub node: NodeId,
-    /// Its BMC.
+    /// The BMC of the node.
     pub endpoint: Endpoint,
     /// The refusal.
     pub refusal: BmcError,
-    /// The last reason to try the login before it was refused.
+    /// The node's `login_reason` at the time of the refusal.
     pub reason: LogIndex,
 }
 
 impl Bar {
-    /// What a node's record tells the pool, if it tells anything.
+    /// Returns the message for a node whose record has a refused login, or `None`.
     #[must_use]
     pub fn of(record: &NodeRecord, prefix: BlockPrefix) -> Option<Self> {
         let refused = record.login_refused.as_ref()?;
@@ -109,14 +111,15 @@ impl Bar {
 
 // --- GetStats -----------------------------------------------------------------------------------
 
-/// Asks for the pool's picture. It walks over all BMCs: for people and scrapers, not for every request.
+/// Requests the statistics of the pool. This iterates over all BMCs, so it is for operators and
+/// metrics scrapers, not for every request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "PoolStats")]
 pub struct GetStats;
 
 // --- Configure ----------------------------------------------------------------------------------
 
-/// New numbers, from a reload of the configuration.
+/// New pool settings, after a reload of the configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Configure(pub PoolSettings);

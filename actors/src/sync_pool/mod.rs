@@ -1,12 +1,14 @@
-//! The actor around [`baton_model::pool`]: hands it jobs, outcomes and the time, and makes the calls that it lets leave.
+//! The actor around [`baton_model::pool`]: passes it jobs, outcomes and the time, and makes the
+//! calls that it allows.
 //!
-//! One pool serves a whole conductor process, because its limits are about what the conductor does to one network: a pool
-//! per arbiter or per rack would have to divide limits that only hold in sum, and two nodes with the same BMC could talk
-//! to it at once. One is enough: a decision costs a few microseconds and a conductor needs some thousands a second. The
-//! calls themselves run elsewhere, on the runtime of the given handle, and each sends its outcome back through a channel, a
-//! panicking call included.
+//! One pool serves the whole process, because its limits bound the total load that the conductor
+//! puts on the network. Pools per arbiter or per rack would have to split these limits, and two
+//! nodes with the same BMC could call it concurrently. One actor is fast enough: a decision takes a
+//! few microseconds, and a conductor needs a few thousand per second. The calls run on the runtime
+//! of the given handle, and each sends its outcome back through a channel, even if it panics.
 //!
-//! The invariant: a write leaves only if the lease holds at that moment; the check is the last thing before the call.
+//! Invariant: a command is sent only if the lease is valid at that moment; the check comes
+//! immediately before the call.
 
 mod flight;
 mod messages;
@@ -36,34 +38,36 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-/// Messages that may wait for the pool. A third of 100,000 node actors may wake in the same instant after a long pause
-/// of the process and all fit; the rest are told to come back. 5 MiB when full.
+/// Mailbox capacity; 5 MiB when full. It is enough for a third of 100,000 node actors that wake at
+/// once after a long suspension of the process; the others get an error and retry.
 pub const MAILBOX: usize = 32_768;
-/// Sessions that are being ended at once. A politeness to BMCs whose node left; beyond this they expire by themselves.
+/// Maximum of BMC sessions that are being closed concurrently. Closing the session of a departed
+/// node is optional: beyond this limit, sessions are left to expire.
 const FORGETS_MAX: usize = 128;
 /// How long ending a session may take.
 const FORGET_BUDGET: Duration = Duration::from_secs(5);
 
-/// What the pool keeps with each job.
+/// The data that the pool stores with each job.
 struct Payload {
     target: BmcTarget,
     reply_to: ReplyTo,
 }
 
-/// Who gets the report of a job.
+/// The recipient of a job's report.
 enum ReplyTo {
     Actor(Recipient<BmcReport>),
     Probe(oneshot::Sender<Report>),
 }
 
-/// Decides when a BMC is asked, and has it asked.
+/// Schedules the calls to BMCs and starts them.
 pub struct SyncPoolActor {
     core: SyncPool<Payload>,
     env: Env,
     machines: Arc<dyn Machines>,
     lease: Arc<dyn LeaseCheck>,
     runtime: Handle,
-    /// Outcomes of calls. It never holds more than the core lets be in flight.
+    /// The channel for the outcomes of calls. The core's limit on calls in flight bounds its
+    /// length.
     landing: mpsc::UnboundedSender<Landed>,
     landed: Option<mpsc::UnboundedReceiver<Landed>>,
     forgets: Arc<Semaphore>,
@@ -97,13 +101,14 @@ impl SyncPoolActor {
         }
     }
 
-    /// Starts the pool on the current arbiter. The process ends with it.
+    /// Starts the pool on the current arbiter. The process exits if the actor ends.
     #[must_use]
     pub fn open(self, vitals: &Vitals) -> Addr<Self> {
         vital::start(vitals, "the sync pool", MAILBOX, self)
     }
 
-    /// Carries out what the core decided and arms the timer anew. Every handler ends here.
+    /// Carries out the effects from the core and resets the timer. Every handler that changes the
+    /// core calls this last.
     fn settle(&mut self, ctx: &mut Context<Self>) {
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
@@ -142,7 +147,7 @@ impl SyncPoolActor {
             machines: self.machines.clone(),
             lease: self.lease.clone(),
         };
-        // Its end is the message in the landing channel; the pool counts it as in flight until then.
+        // The task reports through `results_tx`; the pool counts the call as in flight until then.
         drop(self.runtime.spawn(flight.run(self.landing.clone())));
     }
 
@@ -151,7 +156,8 @@ impl SyncPoolActor {
             return;
         };
         if let Some((at, handle)) = self.timer {
-            // An earlier alarm only costs one idle tick; a later one is replaced.
+            // Keep a timer that fires earlier, which costs only an idle tick; replace a timer that
+            // fires later.
             if at <= wanted {
                 return;
             }
@@ -185,7 +191,7 @@ impl SyncPoolActor {
         tell(ended.payload.reply_to, report);
     }
 
-    /// Ends the warm session with a BMC, in the background.
+    /// Closes the cached session with a BMC in the background.
     fn end_session(&self, target: BmcTarget) {
         let Ok(permit) = self.forgets.clone().try_acquire_owned() else {
             return;
@@ -202,7 +208,7 @@ impl SyncPoolActor {
 }
 
 fn tell(reply_to: ReplyTo, report: Report) {
-    // Whoever is gone has a successor, which asks again.
+    // If the recipient has ended, its replacement submits a new job.
     match reply_to {
         ReplyTo::Actor(actor) => drop(actor.try_send(BmcReport(report))),
         ReplyTo::Probe(sender) => drop(sender.send(report)),
@@ -308,7 +314,7 @@ impl Handler<CredentialsChanged> for SyncPoolActor {
     }
 }
 
-// --- Bar ----------------------------------------------------------------------------------------
+// --- BlockLogin ----------------------------------------------------------------------------------
 
 impl Handler<Bar> for SyncPoolActor {
     type Result = ();

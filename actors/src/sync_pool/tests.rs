@@ -17,7 +17,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::task::LocalSet;
 
-/// What the test waits for at most, in virtual time.
+/// The timeout of each wait, in virtual time.
 const PATIENCE: Duration = Duration::from_secs(600);
 
 struct Asker {
@@ -186,7 +186,7 @@ async fn no_write_leaves_without_the_lease() {
         let refusal = Failure::Refused(PoolRefusal::LeaseOver { operation });
         assert_eq!((report.outcome, report.started), (Err(refusal), None));
         assert!(bmc.with("10.0.0.1", |machine| machine.acted.is_empty()));
-        // A read needs none.
+        // A read needs no lease.
         bench.ask(1, Call::ReadPower);
         assert!(bench.report().await.outcome.is_ok());
         bench.lease.0.store(true, Ordering::SeqCst);
@@ -230,7 +230,8 @@ async fn a_dead_bmc_is_answered_from_memory_and_the_healthy_do_not_notice() {
     .await;
 }
 
-/// A BMC library with bugs, and an eye on how many calls run at once.
+/// A faulty BMC client: commands panic, and calls other than power reads hang. Records the maximum
+/// of concurrent reads.
 #[derive(Default)]
 struct Faulty {
     now: AtomicUsize,

@@ -1,4 +1,4 @@
-//! Bytes as bincode writes them fastest.
+//! A byte string that bincode encodes with a single copy.
 
 use bytes::Bytes;
 use serde::de::Visitor;

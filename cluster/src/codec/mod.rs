@@ -1,9 +1,12 @@
-//! Every byte that cluster persists or sends to a peer is made and read here; nobody else imports bincode.
+//! Encodes and decodes everything that this crate stores or sends to a peer. No other module
+//! imports bincode.
 //!
-//! A value is a *frame*: magic, schema, length, CRC-32, payload. The schema names the family of the record and the feature
-//! level of its layout, so a record read as something else, or written by a newer baton, is told apart from a damaged one.
-//! bincode is not self-describing: payload types are structs and enums of our own, which grow as [`baton_model::level`] says.
-//! Golden files in `tests/it/format/` freeze the bytes. When such a test fails, the code is wrong, not the test.
+//! A value is encoded as a *frame*: magic, schema, length, CRC-32, payload. The schema identifies
+//! the record family and the feature level of its layout, so a record of another family or from a
+//! newer baton can be distinguished from a damaged record. bincode is not self-describing: the
+//! payload types are baton's own structs and enums, which may only be extended as
+//! [`baton_model::level`] describes. Golden files in `tests/it/format/` freeze the bytes. If such a
+//! test fails, fix the code, not the test.
 
 pub mod blob;
 pub mod peer;
@@ -18,16 +21,18 @@ use serde::de::DeserializeOwned;
 /// First bytes of every frame.
 const MAGIC: [u8; 2] = *b"bt";
 
-/// Magic 2, schema 2, length 4, checksum 4.
+/// The header size in bytes: magic 2, schema 2, length 4, checksum 4.
 pub const HEADER_LEN: usize = 12;
 
-/// Room behind a frame, so that the store can add its count of pieces without moving the bytes.
+/// Spare capacity after a frame, so that the store can append its chunk count without reallocating.
 const SPARE: usize = 2;
 
-/// No payload may be longer: sixteen times the largest proposal, and small enough to hold in memory a few times over.
+/// No payload may be longer: sixteen times the largest proposal, and small enough to hold in memory
+/// a few times over.
 pub const PAYLOAD_MAX: usize = 16 << 20;
 
-/// The family of a record (high byte) and the feature level of its layout (low byte). The constants have the first level.
+/// The family of a record (high byte) and the feature level of its layout (low byte). The constants
+/// have the first level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Schema(pub u16);
 
@@ -51,15 +56,15 @@ impl Schema {
     pub const VOTE: Self = Self(0x0201);
     /// A log id: the last committed one, or the last purged one.
     pub const LOG_ID: Self = Self(0x0301);
-    /// What the state tree says of itself: last applied entry, membership, generation.
+    /// The metadata of the state tree: last applied entry, membership and generation.
     pub const STATE_META: Self = Self(0x0401);
     /// One record of the replicated state.
     pub const STATE_RECORD: Self = Self(0x0501);
     /// A proposed command.
     pub const COMMAND: Self = Self(0x0601);
-    /// The answer to a command.
+    /// The reply to a command.
     pub const REPLY: Self = Self(0x0701);
-    /// Several remembered replies of one conductor.
+    /// A group of stored replies of one conductor, kept to deduplicate retried proposals.
     pub const REPLIES: Self = Self(0x0901);
     /// A message between conductors.
     pub const PEER: Self = Self(0x0801);
@@ -67,23 +72,23 @@ impl Schema {
     pub const BACKUP: Self = Self(0x0A01);
 }
 
-/// Why bytes are no record of ours.
+/// An error in encoding or decoding a frame.
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
-    /// Fewer bytes than the header or its length field announce, or more.
+    /// The frame is shorter than a header, or its size differs from its length field.
     #[error("a record of schema {schema:#06x} has {found} bytes, {expected} were announced")]
     Length {
-        /// What was being read.
+        /// The schema being read.
         schema: u16,
-        /// Bytes announced.
+        /// The expected number of bytes.
         expected: usize,
-        /// Bytes there.
+        /// The actual number of bytes.
         found: usize,
     },
-    /// The first bytes are not ours.
+    /// The frame does not start with the magic bytes.
     #[error("this is not a record of baton (schema {schema:#06x})")]
     Magic {
-        /// What was being read.
+        /// The schema being read.
         schema: u16,
     },
     /// A record of another family, or of a version this binary does not know.
@@ -91,15 +96,15 @@ pub enum CodecError {
         "a record of schema {found:#06x} stands where {expected:#06x} was expected; if a newer baton wrote it, upgrade this conductor"
     )]
     Schema {
-        /// What was being read.
+        /// The schema being read.
         expected: u16,
-        /// What the frame says.
+        /// The schema in the frame header.
         found: u16,
     },
     /// The bytes changed after they were written.
     #[error("a record of schema {schema:#06x} fails its checksum")]
     Checksum {
-        /// What was being read.
+        /// The schema being read.
         schema: u16,
     },
     /// The payload is larger than any record may be.
@@ -107,26 +112,26 @@ pub enum CodecError {
         "a record of schema {schema:#06x} would have {found} bytes, at most {PAYLOAD_MAX} are allowed"
     )]
     TooLarge {
-        /// What was being written or read.
+        /// The schema being written or read.
         schema: u16,
-        /// Its size.
+        /// The size in bytes.
         found: usize,
     },
-    /// The checksum holds but the payload is not of the expected shape.
+    /// The checksum is correct, but the payload does not match the expected type.
     #[error("a record of schema {schema:#06x} has an unreadable payload")]
     Payload {
-        /// What was being read or written.
+        /// The schema being read or written.
         schema: u16,
-        /// bincode's complaint.
+        /// The error from bincode.
         #[source]
         source: bincode::Error,
     },
-    /// The values are readable but make no sense together.
+    /// The payload can be decoded, but its values are inconsistent.
     #[error("a record of schema {schema:#06x} is inconsistent: {detail}")]
     Meaning {
-        /// What was being read.
+        /// The schema being read.
         schema: u16,
-        /// What contradicts what.
+        /// A description of the inconsistency.
         detail: String,
     },
 }
@@ -185,7 +190,8 @@ pub fn level_of(frame: &[u8]) -> u32 {
     }
 }
 
-/// Fills in the header of a frame whose payload stands behind [`HEADER_LEN`] spare bytes.
+/// Fills in the first [`HEADER_LEN`] bytes of `bytes` with the header for the payload that follows
+/// them.
 fn seal(schema: Schema, bytes: &mut [u8]) -> Result<(), CodecError> {
     let too_large = CodecError::TooLarge {
         schema: schema.0,
@@ -211,7 +217,7 @@ fn checksum(header: &[u8], payload: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// How long the payload is that a header announces; for frames that are read from a stream.
+/// Returns the payload length from a header, for reading frames from a stream.
 ///
 /// # Errors
 /// [`CodecError::Length`], [`CodecError::Magic`] or [`CodecError::TooLarge`].
@@ -237,7 +243,8 @@ pub fn payload_len(header: &[u8]) -> Result<usize, CodecError> {
     Ok(length)
 }
 
-/// Checks a frame of `schema` and returns its payload, with the level of its layout, which is `newest` at most.
+/// Validates a frame of `schema`, and returns its payload and the feature level of its layout.
+/// Rejects levels above `newest`.
 fn open(schema: Schema, bytes: &[u8], newest: u32) -> Result<(&[u8], u32), CodecError> {
     let Some((header, payload)) = bytes.split_first_chunk::<HEADER_LEN>() else {
         return Err(CodecError::Length {
@@ -272,7 +279,7 @@ fn open(schema: Schema, bytes: &[u8], newest: u32) -> Result<(&[u8], u32), Codec
     Ok((payload, level))
 }
 
-/// Splits the first frame of `schema` off a run of frames, unchecked but for its length.
+/// Splits the first frame off a sequence of frames. Checks only its length.
 fn split(schema: Schema, bytes: &[u8]) -> Result<(&[u8], &[u8]), CodecError> {
     let short = |expected| CodecError::Length {
         schema: schema.0,
@@ -287,7 +294,7 @@ fn split(schema: Schema, bytes: &[u8]) -> Result<(&[u8], &[u8]), CodecError> {
     bytes.split_at_checked(whole).ok_or_else(|| short(whole))
 }
 
-/// Decodes frames of `schema` that stand one behind another; there is at least one.
+/// Decodes one or more concatenated frames of `schema`.
 fn decode_run<T: DeserializeOwned>(schema: Schema, bytes: &[u8]) -> Result<Vec<T>, CodecError> {
     let mut values = Vec::new();
     let mut rest = bytes;
@@ -309,7 +316,7 @@ pub fn decode<T: DeserializeOwned>(schema: Schema, bytes: &[u8]) -> Result<T, Co
     decode_as(schema, bytes, LEVEL)
 }
 
-/// Decodes as a version of the level `newest` does.
+/// Decodes like a version of baton whose feature level is `newest`.
 fn decode_as<T: DeserializeOwned>(
     schema: Schema,
     bytes: &[u8],
@@ -331,7 +338,7 @@ mod tests {
     use proptest::prelude::*;
     use serde::Deserialize;
 
-    /// What the first version knew.
+    /// A record type at the first feature level.
     #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
     struct Old {
         name: String,
@@ -343,7 +350,8 @@ mod tests {
         Fan(u8),
     }
 
-    /// The same after two more levels. A field may be added anywhere, since its place is the same in all versions that have it.
+    /// `Old` at later feature levels. A field may be added at any position, because its position is
+    /// the same in all versions that have it.
     #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
     struct New {
         name: String,
@@ -489,7 +497,8 @@ mod tests {
 
         #[test]
         fn a_valid_frame_around_arbitrary_payload_never_panics(payload: Vec<u8>, variant in 0_u32..16) {
-            // Whatever the types, the first number chooses a variant; arbitrary ones rarely choose any.
+            // The first number selects an enum variant, and arbitrary bytes rarely select a valid
+            // variant.
             for payload in [payload.clone(), [variant.to_le_bytes().to_vec(), payload].concat()] {
                 let mut bytes = vec![0; HEADER_LEN];
                 bytes.extend(payload);

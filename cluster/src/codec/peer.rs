@@ -1,4 +1,5 @@
-//! What conductors say to each other. One request, one response; both are frames of [`Schema::PEER`].
+//! The messages of the peer protocol. Each request gets one response; both are frames of
+//! [`Schema::PEER`].
 
 use super::blob::Blob;
 use super::raft::{EntryRec, LogIdRec, StoredMembershipRec, VoteRec};
@@ -19,7 +20,8 @@ use uuid::Uuid;
 /// The version of this protocol; both ends must speak the same.
 pub const PROTOCOL: u16 = 1;
 
-/// What a connection is for. Each purpose has a connection of its own, so that none waits behind another.
+/// The kind of traffic on a connection. Each purpose has its own connection, to avoid head-of-line
+/// blocking.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Purpose {
     /// Log entries and votes.
@@ -30,25 +32,26 @@ pub enum Purpose {
     Snapshot,
     /// Proposals, read barriers, membership and requests about nodes.
     Call,
-    /// Somebody who is no member (yet) looks around or asks to become one.
+    /// Discovery and join requests from a process that does not call as a member.
     Join,
 }
 
-/// One process of a conductor, in its own words.
+/// Identifies one process of a conductor, as reported by that process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Process {
     /// How often the conductor had been started, this start included.
     pub starts: StartCount,
-    /// A number that the process drew: tells two processes that count the same start.
+    /// A random number chosen at process start. Distinguishes two processes with the same start
+    /// count.
     pub life: u64,
-    /// The last log entry on its disk when it started.
+    /// The index of the last log entry on disk when the process started.
     pub log_end: u64,
     /// The feature level of its version.
     pub level: u32,
 }
 
 impl Process {
-    /// A process that is no member (yet).
+    /// Returns the value for a process that is not a member.
     #[must_use]
     pub const fn non_member() -> Self {
         Self {
@@ -67,55 +70,59 @@ pub struct Hello {
     pub protocol: u16,
     /// What the connection will carry.
     pub purpose: Purpose,
-    /// The cluster that the caller belongs to; nil for somebody who is no member.
+    /// The caller's cluster; nil for a non-member.
     pub cluster: Uuid,
-    /// The caller; zero for somebody who is no member.
+    /// The caller's id; zero for a non-member.
     pub from: RaftId,
-    /// Its process.
+    /// The caller's process.
     pub process: Process,
     /// The caller's host name; with TLS, its certificate must be for it.
     pub host: String,
-    /// Whom it wants; zero for somebody who is no member, who takes whoever answers.
+    /// The id of the conductor that the caller expects to reach. Zero for a non-member, which
+    /// accepts any conductor.
     pub to: RaftId,
 }
 
-/// The answer to a [`Hello`].
+/// The response to a [`Hello`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Welcome {
-    /// Go on.
+    /// The connection is accepted, and requests may follow.
     Accepted {
-        /// Who answers.
+        /// The id of the responding conductor.
         conductor: RaftId,
-        /// Its process.
+        /// The responding process.
         process: Process,
-        /// Its host name; with TLS, its certificate must be for it.
+        /// The responder's host name; with TLS, its certificate must be issued for this name.
         host: String,
     },
-    /// The connection is closed.
+    /// The connection is refused and will be closed.
     Refused {
-        /// Why, for the operator of the other end.
+        /// The reason, for the operator of the caller.
         reason: String,
-        /// What that means for the caller.
+        /// What the caller has to do.
         refusal: Refusal,
     },
 }
 
-/// What a caller that is refused has to do. Only the leader and its followers say anything but [`Refusal::Now`]: of two
-/// processes of one conductor both might end otherwise.
+/// What a refused caller has to do. `Twin` and `Outdated` are sent only by the leader, or by a
+/// follower of the calling conductor. Other members send [`Refusal::Now`], because otherwise both
+/// processes of a duplicated conductor might exit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Refusal {
     /// Try again later.
     Now,
-    /// End, and stay so: another process is this conductor.
+    /// Exit and do not restart: another process is running as this conductor.
     Twin,
-    /// End: its data is older than what the conductor has told its peers. The next start has it rebuilt.
+    /// Exit: the caller's data is older than what the conductor has acknowledged to its peers. The
+    /// next start rebuilds the data.
     Outdated,
-    /// End, and keep the data: the one who answers is in this cluster, which was restored from a backup of the caller's. Any member says so.
+    /// Exit, and keep the data: the responder belongs to the given cluster, which was restored from
+    /// a backup of the caller's cluster. Any member may send this.
     #[serde(serialize_with = "baton_model::level::Since::<2>::variant")]
     Replaced(Uuid),
 }
 
-/// Log entries from a leader.
+/// Raft's `AppendEntries` request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Append {
     vote: VoteRec,
@@ -152,16 +159,16 @@ impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-/// The answer to an [`Append`].
+/// The response to an [`Append`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Appended {
-    /// All of it is on disk.
+    /// All entries are on disk.
     All,
-    /// It is on disk up to here.
+    /// The entries up to this log id are on disk.
     UpTo(Option<LogIdRec>),
     /// The entry before the first one is missing or differs.
     Conflict,
-    /// A newer vote is known.
+    /// The receiver has a higher vote than the sender.
     HigherVote(VoteRec),
 }
 
@@ -187,7 +194,7 @@ impl From<Appended> for AppendEntriesResponse<TypeConfig> {
     }
 }
 
-/// A candidate asks for a vote, or whether it would get one.
+/// Raft's `RequestVote` request; also used for pre-votes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AskVote {
     vote: VoteRec,
@@ -196,7 +203,8 @@ pub struct AskVote {
 }
 
 impl AskVote {
-    /// Whether the leader itself chose the candidate; voters then do not wait for its lease to end.
+    /// Whether the election is a leadership transfer, in which case voters do not wait for the
+    /// leader lease to expire.
     pub(crate) const fn waives_lease(&self) -> bool {
         self.leadership_transfer
     }
@@ -222,7 +230,7 @@ impl From<AskVote> for VoteRequest<TypeConfig> {
     }
 }
 
-/// The answer to an [`AskVote`].
+/// The response to a vote request ([`AskVote`]).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Voted {
     vote: VoteRec,
@@ -233,7 +241,8 @@ pub struct Voted {
 }
 
 impl Voted {
-    /// The answer of a voter that kept the lease of the leader before, or did not.
+    /// Converts openraft's response. `lease_kept` is whether the voter honoured the lease of the
+    /// previous leader.
     pub(crate) fn new(response: VoteResponse<TypeConfig>, lease_kept: bool) -> Self {
         Self {
             vote: response.vote.into(),
@@ -254,11 +263,11 @@ impl From<Voted> for VoteResponse<TypeConfig> {
     }
 }
 
-/// A leader hands its office to the receiver.
+/// A leader's request to transfer leadership.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Transfer {
     from: VoteRec,
-    /// Who is to lead.
+    /// The member that is to become the leader.
     pub to: RaftId,
     last: Option<LogIdRec>,
 }
@@ -283,16 +292,16 @@ impl From<Transfer> for TransferLeaderRequest<TypeConfig> {
     }
 }
 
-/// The answer to a [`Transfer`].
+/// The response to a [`Transfer`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Transferred {
-    /// The receiver stands for election now.
+    /// The receiver accepted; if it is the target, it starts an election now.
     Accepted,
-    /// The receiver knows another vote.
+    /// The receiver's vote differs from the vote in the request.
     VoteChanged {
         /// The vote in the request.
         expected: VoteRec,
-        /// The one that the receiver knows.
+        /// The receiver's current vote.
         actual: VoteRec,
     },
     /// The receiver's log is behind.
@@ -347,22 +356,22 @@ pub struct SnapshotHead {
     pub last_applied: Option<LogIdRec>,
     /// The membership as of that entry.
     pub membership: StoredMembershipRec,
-    /// Names the transfer: pieces of an abandoned one are refused.
+    /// The id of this snapshot transfer. Parts of an abandoned transfer are refused.
     pub transfer: u64,
 }
 
-/// A change of who takes part.
+/// A change of the Raft membership.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MembershipChange {
-    /// A member leaves for good.
+    /// Removes a member permanently.
     Remove(RaftId),
-    /// These vote from now on, and nobody else; voters that are not named stay as learners.
+    /// Replaces the set of voters. Previous voters that are not in the set become learners.
     SetVoters(BTreeSet<RaftId>),
-    /// A member is found elsewhere from now on.
+    /// Changes the address of a member.
     Move {
-        /// Which.
+        /// The id of the member.
         id: RaftId,
-        /// Where.
+        /// The host name and the new address.
         member: Member,
     },
 }
@@ -370,49 +379,50 @@ pub enum MembershipChange {
 /// One of the first members of a cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Founder {
-    /// Where it is.
+    /// The founder's host name and address.
     pub member: Member,
-    /// A number that its data directory drew before the cluster was founded. One that lost its disk draws another and
-    /// is no founder any more.
+    /// A random number that was stored in the data directory before the cluster was founded. A
+    /// conductor that loses its disk gets a new number and no longer counts as a founder.
     pub seat: u64,
 }
 
-/// What a conductor that is about to found a cluster tells the others that are listed with it.
+/// The data that a founder sends to the other founders before the cluster exists.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Card {
-    /// Its id in the list.
+    /// The sender's id in `cluster.peers`.
     pub conductor: RaftId,
-    /// Itself.
+    /// The sender's host name, address and random number.
     pub founder: Founder,
-    /// A hash of its list; founders with different lists found nothing.
+    /// A hash of the sender's `cluster.peers`. Founders with different lists do not create a
+    /// cluster.
     pub list: u64,
 }
 
-/// What a member tells anybody who looks around.
+/// A member's view of its cluster, sent in response to `Request::Look`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Standing {
-    /// Its cluster.
+    /// The id of the cluster.
     pub cluster: Uuid,
-    /// It.
+    /// The id of the responding member.
     pub conductor: RaftId,
-    /// The number that its process drew.
+    /// The `Process::nonce` of the responding process.
     pub life: u64,
-    /// Who founded the cluster.
+    /// The founders of the cluster.
     pub founders: BTreeMap<RaftId, Founder>,
-    /// Everybody whom it knows as a member.
+    /// The membership as known to the responder.
     pub members: BTreeMap<RaftId, Member>,
-    /// It leads, so what it says of the members is true.
+    /// Whether the responder is the leader, in which case `members` is authoritative.
     pub leads: bool,
 }
 
-/// A question.
+/// A request from one conductor to another.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Request {
     /// See [`Append`].
     Append(Append),
     /// See [`AskVote`].
     Vote(AskVote),
-    /// Would you vote so?
+    /// A pre-vote: asks whether the receiver would grant this vote.
     PreVote(AskVote),
     /// See [`Transfer`].
     Transfer(Transfer),
@@ -420,16 +430,16 @@ pub enum Request {
     SnapshotBegin(SnapshotHead),
     /// Some records of a snapshot, each a frame of [`Schema::STATE_RECORD`].
     SnapshotPart {
-        /// Of which transfer.
+        /// The id of the snapshot transfer.
         transfer: u64,
-        /// Counted from zero.
+        /// The sequence number of this part, from zero.
         number: u64,
         /// The records.
         records: Vec<Blob>,
     },
     /// The snapshot is complete: install it.
     SnapshotEnd {
-        /// Of which transfer.
+        /// The id of the snapshot transfer.
         transfer: u64,
         /// How many parts there were.
         parts: u64,
@@ -438,43 +448,45 @@ pub enum Request {
     },
     /// Proposals for the leader, one or more frames of [`Schema::COMMAND`]; they become one entry.
     Propose(Blob),
-    /// Up to where must a reader have applied to see everything committed before now?
+    /// Asks the leader for the read index: the index that a reader must have applied to see
+    /// everything committed so far.
     ReadIndex,
-    /// A request about a node, opaque here.
+    /// An encoded `PeerCall`, such as a request for a node.
     Call(Blob),
     /// A change of membership, for the leader.
     Membership(MembershipChange),
-    /// A newcomer, whose id was reserved for it, wants to become a learner. May be asked again.
+    /// Adds a new member as a learner, under an id reserved for it. Idempotent.
     Join {
-        /// Its id.
+        /// The reserved id.
         id: RaftId,
-        /// Where it is.
+        /// The host name and address of the new member.
         member: Member,
     },
-    /// The leader is asked to hand over.
+    /// Asks the leader to transfer leadership to this member; zero lets the leader choose.
     HandOver(RaftId),
     /// A conductor renews its session at the leader.
     Renew(Session),
-    /// Who is there? A founder shows its card.
+    /// Discovery: asks the receiver to identify itself. A founder includes its `FounderInfo`.
     Look(Option<Card>),
-    /// Somebody who is no member wants an id under which it can become a member. Nothing is kept of it.
+    /// Reserves an id under which a non-member can join. The cluster does not store for which
+    /// conductor.
     Reserve(Member),
 }
 
-/// Why the leader's work could not be done by the one who was asked.
+/// The reason why a request that only the leader handles did not succeed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum NotDone {
-    /// It does not lead; it believes that this one does.
+    /// The receiver is not the leader. Contains the leader, if the receiver knows it.
     NotLeader(Option<RaftId>),
-    /// It may have been done: the answer was lost in a change of leader.
+    /// The request may have been carried out, for example if the leader changed before the commit.
     Unknown(String),
-    /// It was refused, and will be again.
+    /// The request was refused, and a retry would be refused too.
     Refused(String),
-    /// Not yet; ask again in a moment.
+    /// The request cannot be carried out yet; retry shortly.
     Wait(String),
 }
 
-/// An answer.
+/// The response to a `Request`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Response {
     /// To [`Request::Append`].
@@ -487,18 +499,20 @@ pub enum Response {
     SnapshotGoOn,
     /// To [`Request::SnapshotEnd`]: the receiver's vote.
     SnapshotInstalled(VoteRec),
-    /// To [`Request::Propose`]: the entry's index and a reply for each proposal, frames of [`Schema::REPLY`].
+    /// To [`Request::Propose`]: the entry's index and a reply for each proposal, frames of
+    /// [`Schema::REPLY`].
     Proposed {
-        /// Where the entry stands.
+        /// The log index of the entry.
         index: u64,
-        /// What they got, in their order.
+        /// The encoded replies, in the order of the proposals.
         replies: Blob,
     },
     /// To [`Request::ReadIndex`].
     ReadIndex(u64),
     /// To [`Request::Call`].
     Called(Blob),
-    /// To [`Request::Membership`] and [`Request::HandOver`]: the index of the last entry written for it.
+    /// To [`Request::Membership`] and [`Request::HandOver`]: the index of the last entry written
+    /// for it.
     Changed(u64),
     /// To [`Request::Reserve`] and [`Request::Join`].
     Joined {
@@ -507,30 +521,32 @@ pub enum Response {
         /// The newcomer's id.
         id: RaftId,
     },
-    /// To anything that only the leader does.
+    /// A request that only the leader handles did not succeed.
     NotDone(NotDone),
-    /// The receiver cannot answer: its Raft core has stopped, or the request makes no sense to it.
+    /// The receiver cannot handle the request: its Raft instance has stopped, or the request is
+    /// invalid.
     Failed(String),
-    /// The session lives on.
+    /// To `Request::Renew`: the session was renewed.
     Renewed,
-    /// The session is over; its conductor has to begin a new life.
+    /// To `Request::Renew`: the session has ended, and the conductor must start a new session.
     SessionOver,
-    /// To [`Request::Look`], by one that is about to found a cluster.
+    /// To [`Request::Look`], from a founder before the cluster exists.
     Card(Card),
-    /// To [`Request::Look`], by a member.
+    /// To [`Request::Look`], from a member.
     Standing(Standing),
 }
 
-/// What the rest of a conductor asks another one, in [`Request::Call`]. A new question is added at the end: members of two versions talk to each other during an upgrade.
+/// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants at the
+/// end, because members of two versions communicate during an upgrade.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum PeerQuestion {
-    /// About a node that the other one owns.
+    /// A request for a node that the receiver owns.
     Node(Forwarded),
-    /// How current the power states of its nodes are.
+    /// Requests a report on how fresh the power states of the receiver's nodes are.
     Power { worst: u32 },
 }
 
-/// A message as sent.
+/// Encodes a peer message.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].

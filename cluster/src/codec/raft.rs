@@ -1,7 +1,8 @@
-//! The stored forms of Raft's own values.
+//! The storage formats of Raft's log ids, votes, memberships and entries.
 //!
-//! openraft's types change between its releases; these do not. They are ours, positional, and frozen by golden bytes.
-//! The content of a proposal stays a string of bytes here: a follower stores and forwards it without decoding it.
+//! openraft's types change between its releases, so baton has its own, which are encoded by
+//! position and frozen by golden files. Proposals stay opaque bytes here: a follower stores and
+//! forwards them without decoding.
 
 use super::blob::Blob;
 use super::{CodecError, Schema, decode, encode};
@@ -72,7 +73,8 @@ impl From<VoteRec> for Vote {
     }
 }
 
-/// Who votes and who takes part.
+/// A Raft membership: the voter sets (two during joint consensus) and all members, including
+/// learners.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MembershipRec {
     configs: Vec<BTreeSet<RaftId>>,
@@ -130,7 +132,7 @@ impl TryFrom<StoredMembershipRec> for StoredMembership {
 /// What an entry holds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum PayloadRec {
-    /// Nothing; a new leader begins with one.
+    /// An empty entry, which a new leader appends at the start of its term.
     Blank,
     /// Proposals, one or more frames of [`Schema::COMMAND`].
     Proposal(Blob),
@@ -161,10 +163,11 @@ impl From<Entry> for EntryRec {
 }
 
 impl EntryRec {
-    /// openraft's form. No `TryFrom`: openraft's own conversions would overlap with it.
+    /// Converts to openraft's entry. Not a `TryFrom` impl, which would overlap with openraft's own
+    /// conversions.
     ///
     /// # Errors
-    /// [`CodecError::Meaning`] for an impossible membership.
+    /// [`CodecError::Meaning`] for an invalid membership.
     pub fn into_entry(self) -> Result<Entry, CodecError> {
         Ok(Entry {
             log_id: self.id.into(),
@@ -179,7 +182,7 @@ impl EntryRec {
     }
 }
 
-/// A log entry as stored.
+/// Encodes a log entry for storage.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].
@@ -195,10 +198,10 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry, CodecError> {
     decode::<EntryRec>(Schema::LOG_ENTRY, bytes)?.into_entry()
 }
 
-/// A vote as stored.
+/// Encodes a vote for storage.
 ///
 /// # Errors
-/// None that can happen; bincode's signature has one.
+/// Never fails in practice; the `Result` comes from bincode.
 pub fn encode_vote(vote: Vote) -> Result<Vec<u8>, CodecError> {
     encode(Schema::VOTE, &VoteRec::from(vote))
 }
@@ -211,10 +214,10 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Vote, CodecError> {
     decode::<VoteRec>(Schema::VOTE, bytes).map(Into::into)
 }
 
-/// A log id as stored.
+/// Encodes a log id for storage.
 ///
 /// # Errors
-/// None that can happen; bincode's signature has one.
+/// Never fails in practice; the `Result` comes from bincode.
 pub fn encode_log_id(id: Option<LogId>) -> Result<Vec<u8>, CodecError> {
     encode(Schema::LOG_ID, &id.map(LogIdRec::from))
 }

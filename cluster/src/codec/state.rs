@@ -9,14 +9,15 @@ use baton_model::object::Kind;
 use baton_model::state::{Change, ClusterState, Replied, Stored};
 use serde::{Deserialize, Serialize};
 
-/// What the state tree says of itself. It is written in one batch with the records that it describes.
+/// The metadata of the state tree. It is written in the same batch as the records that it
+/// describes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StateMeta {
     /// The last entry that the records include.
     pub last_applied: Option<LogId>,
     /// The membership as of that entry.
     pub membership: StoredMembership,
-    /// Which generation of records is the valid one; an installed snapshot begins a new one.
+    /// The generation of the valid records. Installing a snapshot starts a new generation.
     pub generation: u32,
 }
 
@@ -27,10 +28,10 @@ struct StateMetaRec {
     generation: u32,
 }
 
-/// The mark of the state tree as stored.
+/// Encodes the metadata of the state tree.
 ///
 /// # Errors
-/// None that can happen; bincode's signature has one.
+/// Never fails in practice; the `Result` comes from bincode.
 pub fn encode_meta(meta: &StateMeta) -> Result<Vec<u8>, CodecError> {
     encode(
         Schema::STATE_META,
@@ -42,7 +43,7 @@ pub fn encode_meta(meta: &StateMeta) -> Result<Vec<u8>, CodecError> {
     )
 }
 
-/// Reads the mark of the state tree.
+/// Decodes the metadata of the state tree.
 ///
 /// # Errors
 /// Any [`CodecError`].
@@ -55,7 +56,7 @@ pub fn decode_meta(bytes: &[u8]) -> Result<StateMeta, CodecError> {
     })
 }
 
-/// A record of the state as stored.
+/// Encodes a record of the replicated state.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].
@@ -71,7 +72,7 @@ pub fn decode_stored(bytes: &[u8]) -> Result<Stored, CodecError> {
     decode(Schema::STATE_RECORD, bytes)
 }
 
-/// The bytes by which a record is found, after the generation.
+/// Returns the storage key of a record, without the generation prefix.
 #[must_use]
 pub fn record_key(change: Change) -> Vec<u8> {
     let mut key = Vec::with_capacity(18);
@@ -107,7 +108,8 @@ pub fn record_key(change: Change) -> Vec<u8> {
     key
 }
 
-/// The byte of a kind of object in keys; stored, so never reused for another kind.
+/// Returns the key byte for a kind of object. The bytes are stored, so never reuse a byte for
+/// another kind.
 const fn kind_byte(kind: Kind) -> u8 {
     match kind {
         Kind::Port => 1,
@@ -131,11 +133,12 @@ const fn kind_byte(kind: Kind) -> u8 {
 /// The first byte of the key of a group of replies.
 pub const REPLIES_KIND: u8 = 4;
 
-/// Replies stored together. Every proposal leaves one, some 50 bytes; written one by one they would be half of all
-/// writes. A group of this size is a value of a few KiB.
+/// The number of replies stored under one key. Every proposal stores a reply of about 50 bytes;
+/// written individually, they would be half of all writes. A group of this size takes a few KiB.
 pub const REPLIES_GROUP: u64 = 64;
 
-/// The group of replies that holds `slot` of `conductor`, as stored; `None` if it is empty.
+/// Encodes the group of replies that contains `slot` of `conductor`. Returns `None` if the group is
+/// empty.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].
@@ -165,7 +168,7 @@ pub fn decode_replies(bytes: &[u8]) -> Result<Vec<Replied>, CodecError> {
     decode(Schema::REPLIES, bytes)
 }
 
-/// A proposal as it enters the log.
+/// Encodes a proposal for the log.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].
@@ -173,7 +176,7 @@ pub fn encode_proposal(proposal: &Proposal) -> Result<Vec<u8>, CodecError> {
     encode(Schema::COMMAND, proposal)
 }
 
-/// Reads the proposals of a log entry: one frame each, one behind another.
+/// Decodes the proposals of a log entry, which are concatenated frames.
 ///
 /// # Errors
 /// Any [`CodecError`].
@@ -192,18 +195,18 @@ pub fn decode_proposals(bytes: &[u8]) -> Result<Vec<Proposal>, CodecError> {
     Ok(proposals)
 }
 
-/// A reply as it travels back to the proposer.
+/// Encodes a reply for the proposer.
 ///
 /// # Errors
-/// None that can happen; bincode's signature has one.
+/// Never fails in practice; the `Result` comes from bincode.
 pub fn encode_reply(reply: &Reply) -> Result<Vec<u8>, CodecError> {
     encode(Schema::REPLY, reply)
 }
 
-/// The replies to the proposals of an entry, as they travel back to the proposer.
+/// Encodes the replies to all proposals of an entry, for the proposer.
 ///
 /// # Errors
-/// None that can happen; bincode's signature has one.
+/// Never fails in practice; the `Result` comes from bincode.
 pub fn encode_replies_of(replies: &[Reply]) -> Result<Vec<u8>, CodecError> {
     let mut bytes = Vec::new();
     for reply in replies {

@@ -1,4 +1,5 @@
-//! Read barriers, many at a time: whoever waits while a round trip to the quorum is under way shares the next one.
+//! Batches read barriers: all readers that arrive during one `ReadIndex` round trip share the next
+//! round trip.
 
 use super::{Cluster, Inner};
 use baton_model::port::cluster::ProposeError;
@@ -6,10 +7,10 @@ use std::sync::Weak;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-/// Readers that may wait for the next round; more are told to come back.
+/// Maximum of readers waiting for the next round. Further readers get `Unavailable`.
 pub(crate) const WAITING_MAX: usize = 16 << 10;
 
-/// One reader.
+/// The channel on which a waiting reader receives its result.
 pub(crate) type Reader = oneshot::Sender<Result<(), ProposeError>>;
 
 /// Serves readers until the member stops.
@@ -30,7 +31,8 @@ pub(crate) async fn serve(
         let Some(cluster) = cluster.upgrade().map(Cluster::from_inner) else {
             return;
         };
-        // Everybody who is waiting now asked before the round begins, so it serves them all.
+        // All queued readers arrived before this round starts, so its read index is valid for all
+        // of them.
         let mut waiting = vec![first];
         while let Ok(reader) = readers.try_recv() {
             waiting.push(reader);

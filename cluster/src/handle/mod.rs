@@ -1,8 +1,8 @@
-//! [`Cluster`]: a running member, as the rest of baton sees it.
+//! [`Cluster`]: the handle through which the rest of baton uses a running member.
 //!
-//! Any member takes proposals, read barriers and changes of membership; the leader is found and retried inside, with
-//! the same proposal id, until the caller's patience ends. The one invariant: a failure is called `Unavailable` only
-//! if nothing can have been applied, otherwise `Unknown`.
+//! Any member accepts proposals, read barriers and membership changes. It finds the leader and
+//! retries, with the same proposal id, until the timeout. Invariant: a failure is reported as
+//! `Unavailable` only if nothing can have been applied, and as `Unknown` otherwise.
 
 mod barrier;
 mod proposals;
@@ -49,26 +49,29 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-/// Largest encoded proposal. The largest sensible one carries a node with a config drive reference and its
-/// `driver_info`, some tens of KiB.
+/// Largest encoded proposal. The largest sensible one carries a node with a config drive reference
+/// and its `driver_info`, some tens of KiB.
 pub const PROPOSAL_BYTES_MAX: usize = 1 << 20;
 
-/// One attempt at one leader. Longer than an election, so that a slow disk is not taken for a dead leader.
+/// Timeout of one attempt to reach the leader. Longer than an election, so that a slow disk is not
+/// mistaken for a dead leader.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(2);
 
-/// Pause before the next attempt. A new leader needs some 5 to 13 ms until it accepts its first proposal.
+/// Pause before the next attempt. A new leader needs some 5 to 13 ms until it accepts its first
+/// proposal.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// How long a stopping leader waits for its successor: a transfer takes some 16 ms.
+/// How long a stopping leader waits for the leadership transfer, which takes about 16 ms.
 const HAND_OVER_LIMIT: Duration = Duration::from_secs(1);
 
-/// Between two requests to hand over; a successor that lags needs a few round trips to catch up.
+/// Delay between two leadership transfer requests. A lagging successor needs a few round trips to
+/// catch up.
 const HAND_OVER_PAUSE: Duration = Duration::from_millis(200);
 
-/// How long a change of membership is tried: a newcomer is caught up first, from a snapshot if need be.
+/// Timeout of a membership change. A new member must catch up first, possibly from a snapshot.
 pub(crate) const MEMBERSHIP_LIMIT: Duration = Duration::from_secs(180);
 
-/// A running member. Clones are the same member.
+/// A running member. Clones refer to the same member.
 #[derive(Clone)]
 pub struct Cluster(Arc<Inner>);
 
@@ -97,7 +100,7 @@ pub(crate) struct Inner {
 }
 
 impl Inner {
-    /// Starts a task that lives as long as the member. Its end ends the process.
+    /// Spawns a task that must run as long as the member. The process exits if the task ends.
     pub(crate) fn start(
         &self,
         what: &'static str,
@@ -108,20 +111,20 @@ impl Inner {
 }
 
 impl Drop for Inner {
-    /// Without a member its tasks end, and nobody waits for them.
+    /// Marks the member as stopping, so that the end of its tasks is not reported as fatal.
     fn drop(&mut self) {
         self.vitals.stopping();
     }
 }
 
-/// What came of one attempt at the leader.
+/// The outcome of one attempt to send a request to the leader.
 enum Attempt {
     Done(Response),
-    /// Certainly not done; try again, with this leader if one is named.
+    /// The request was certainly not carried out. Retry, at the given leader if there is one.
     Retry(Option<RaftId>, String),
-    /// It may have been done; try again.
+    /// The request may have been carried out. Retry.
     Maybe(String),
-    /// Never.
+    /// The request was refused. Do not retry.
     Refused(String),
 }
 
@@ -156,7 +159,8 @@ impl Cluster {
         Self(inner)
     }
 
-    /// Hears of the end of whatever this process cannot do without, and then says so in [`Cluster::fatal`].
+    /// Returns the monitor of vital tasks. If such a task ends, the failure is published in
+    /// [`Cluster::fatal`].
     #[must_use]
     pub fn vitals(&self) -> Vitals {
         self.0.vitals.clone()
@@ -196,7 +200,7 @@ impl Cluster {
         ConductorId(self.0.local.id)
     }
 
-    /// How often it was started, this start included.
+    /// How often this conductor was started, including the current start.
     #[must_use]
     pub fn starts(&self) -> StartCount {
         self.0.local.process.starts
@@ -220,25 +224,27 @@ impl Cluster {
         &self.0.member.address
     }
 
-    /// The replicated state as applied here, possibly behind the leader's; see [`Cluster::linearizable`].
+    /// The replicated state as applied here, possibly behind the leader's; see
+    /// [`Cluster::linearizable`].
     #[must_use]
     pub fn state(&self) -> StateView {
         self.0.view.clone()
     }
 
-    /// Follows the index of the last entry applied here.
+    /// Returns a receiver for the index of the last locally applied entry.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.0.applied.clone()
     }
 
-    /// Becomes `Some` when storage, consensus or something else that is vital has failed for good. The process must then exit.
+    /// Returns a receiver that becomes `Some` when storage, Raft or another vital task has failed
+    /// permanently. The process must then exit.
     #[must_use]
     pub fn fatal(&self) -> watch::Receiver<Option<Fatal>> {
         self.0.fatal.subscribe()
     }
 
-    /// Ends with the reason once the process has to exit.
+    /// Waits until the process has to exit, and returns the reason.
     pub async fn failed(&self) -> Fatal {
         let mut fatal = self.fatal();
         if let Ok(found) = fatal.wait_for(Option::is_some).await
@@ -259,9 +265,10 @@ impl Cluster {
         self.0.raft.metrics().borrow_watched().current_leader
     }
 
-    // --- Asking the leader --------------------------------------------------------------------------
+    // --- Requests to the leader ------------------------------------------------------------------
 
-    /// Asks whoever leads, here or there, until it answers, refuses, or `patience` has passed.
+    /// Sends `request` to the leader, which may be this member. Retries until the leader responds
+    /// or refuses, or `timeout` has passed.
     pub(crate) async fn ask_leader(
         &self,
         patience: Duration,
@@ -336,12 +343,12 @@ impl Cluster {
         }
     }
 
-    // --- Proposals ----------------------------------------------------------------------------------
+    // --- Proposals -------------------------------------------------------------------------------
 
     /// Proposes `command` and waits until it is applied here.
     ///
-    /// # Errors
-    /// [`ProposeError::Unavailable`] if it was certainly not applied, [`ProposeError::Unknown`] otherwise.
+    /// # Errors [`ProposeError::Unavailable`] if it was certainly not applied,
+    /// [`ProposeError::Unknown`] otherwise.
     pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
         let inner = &*self.0;
         let deadline = Instant::now() + inner.patience;
@@ -390,7 +397,7 @@ impl Cluster {
             .map_err(|_| unavailable(stopping))?;
         let (index, reply) = answer.await.map_err(|_| unknown(stopping.to_owned()))??;
         let mut applied = inner.applied.clone();
-        // Applied and acknowledged; only this member's copy may lag.
+        // The leader has applied the entry; wait until this member has applied it too.
         timeout_at(
             deadline.max(Instant::now() + ATTEMPT_LIMIT),
             applied.wait_for(|applied| *applied >= index),
@@ -403,7 +410,7 @@ impl Cluster {
         Ok(reply)
     }
 
-    // --- Reads --------------------------------------------------------------------------------------
+    // --- Reads -----------------------------------------------------------------------------------
 
     /// Waits until everything that was committed before this call is applied here.
     ///
@@ -424,7 +431,8 @@ impl Cluster {
         })
     }
 
-    /// One round trip to the quorum, and the wait until what it names is applied here.
+    /// Gets a read index from the leader, which confirms it with a quorum, and waits until that
+    /// index is applied locally.
     pub(crate) async fn read_round(&self) -> Result<(), ProposeError> {
         let inner = &*self.0;
         let deadline = Instant::now() + inner.patience;
@@ -434,7 +442,7 @@ impl Cluster {
         let response = self
             .ask_leader(inner.patience, &Request::ReadIndex)
             .await
-            // A read changes nothing, so nothing about it is unknown.
+            // A read has no side effects, so its failure is never `Unknown`.
             .map_err(|failure| unavailable(failure.reason))?;
         let Response::ReadIndex(index) = response else {
             return Err(unavailable(format!(
@@ -451,9 +459,10 @@ impl Cluster {
         }
     }
 
-    // --- Membership ---------------------------------------------------------------------------------
+    // --- Membership ------------------------------------------------------------------------------
 
-    /// Makes a change of membership, from any member. Adding a learner waits until it has caught up.
+    /// Makes a change of membership, from any member. Adding a learner waits until it has caught
+    /// up.
     ///
     /// # Errors
     /// [`ClusterError::Refused`] or [`ClusterError::Unconfirmed`].
@@ -468,10 +477,11 @@ impl Cluster {
         })
     }
 
-    /// Moves the leadership to `to`, from any member, and waits until it has moved.
+    /// Transfers leadership to `to` and waits until the transfer is complete. Works on any member.
     ///
     /// # Errors
-    /// [`ClusterError::Refused`] if `to` is no voter, [`ClusterError::Unconfirmed`] if it did not take over.
+    /// [`ClusterError::Refused`] if `to` is not a voter, [`ClusterError::Unconfirmed`] if it did
+    /// not become the leader.
     pub fn transfer_leader(&self, to: ConductorId) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move { self.hand_over(to.0, self.0.patience).await })
     }
@@ -480,7 +490,8 @@ impl Cluster {
         let deadline = Instant::now() + limit;
         let mut metrics = self.0.raft.metrics();
         while self.leader_id() != Some(to) {
-            // Asking is cheap and a request may come to nothing, so it is repeated until the office has moved.
+            // A transfer request is cheap and may have no effect, so it is repeated until
+            // leadership has moved.
             let left = deadline.saturating_duration_since(Instant::now());
             self.ask_leader(left, &Request::HandOver(to)).await?;
             let pause = deadline.min(Instant::now() + HAND_OVER_PAUSE);
@@ -500,9 +511,10 @@ impl Cluster {
         Ok(())
     }
 
-    // --- End ----------------------------------------------------------------------------------------
+    // --- Shutdown --------------------------------------------------------------------------------
 
-    /// Stops in order: hands the leadership over, stops the core, closes connections, makes everything durable.
+    /// Shuts down gracefully: transfers leadership, stops Raft, closes the connections, and syncs
+    /// the store.
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let inner = &*self.0;
@@ -513,7 +525,8 @@ impl Cluster {
             {
                 tracing::info!(%error, "stopping as the leader without a successor; the other conductors will elect one");
             }
-            // What is not on disk yet is in the log; this only spares the next start from applying it again.
+            // Unpersisted state can be rebuilt from the log; persisting it only saves the next
+            // start from applying the entries again.
             drop(
                 inner
                     .raft
@@ -521,7 +534,8 @@ impl Cluster {
                     .await,
             );
             inner.stop.cancel();
-            // Its only error is a panic of the core, which the watch has published.
+            // The only possible error is a panic in openraft, which `watch_core` has already
+            // published.
             drop(inner.raft.shutdown().await);
             inner.tasks.close();
             inner.tasks.wait().await;
@@ -529,7 +543,7 @@ impl Cluster {
         })
     }
 
-    /// Another voter, the one that has most of the log.
+    /// Returns the other voter with the highest replicated log index.
     fn successor(&self) -> Option<RaftId> {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -545,9 +559,9 @@ impl Cluster {
     }
 }
 
-/// Why the leader's work was not done.
+/// The reason why `call_leader` failed.
 pub(crate) struct Failure {
-    /// It may have been done all the same.
+    /// Whether the request may have been carried out nevertheless.
     pub(crate) maybe: bool,
     /// Trying again would not help.
     pub(crate) refused: bool,
@@ -576,7 +590,7 @@ impl From<Failure> for ClusterError {
     }
 }
 
-/// Publishes the end of the consensus core, unless it was asked to end.
+/// Reports a fatal error if the Raft instance stops without having been shut down.
 async fn watch_core(raft: Raft, fatal: FatalSender, stop: CancellationToken) {
     let mut metrics = raft.metrics();
     loop {

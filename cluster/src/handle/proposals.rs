@@ -1,7 +1,9 @@
-//! Proposals, many in one entry: whoever proposes while others are on their way to the disk shares the next entry.
+//! Batches proposals: those that arrive while earlier entries are in flight share the next log
+//! entry.
 //!
-//! An entry costs the same whatever it carries (a round trip, a sync on each member, the core's bookkeeping), so this
-//! is what lets many writers be faster than one. A lone proposal leaves at once.
+//! The cost of an entry (a round trip, a sync on each member, openraft's bookkeeping) hardly
+//! depends on its content, so batching is what makes throughput grow with the number of writers. A
+//! single proposal is sent immediately.
 
 use super::window::Seat;
 use super::{Cluster, Failure, Inner};
@@ -16,33 +18,38 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Proposals that may wait for the next entry: as many as the window lets one conductor have in flight.
+/// Proposals that may wait for the next entry: as many as the window lets one conductor have in
+/// flight.
 pub(crate) const WAITING_MAX: usize = 4096;
 
-/// Entries of one member on their way at once: one is written by the disk while the next is carried to it.
+/// Maximum of entries that one member has in flight: one is written to disk while the next is being
+/// sent.
 const ENTRIES_IN_FLIGHT: usize = 2;
 
-/// Bytes of proposals in one entry, unless a single one is larger: some hundred usual ones. A follower takes about a
-/// millisecond to store that much, so a small proposal behind a large one does not wait long.
+/// Maximum of proposal bytes in one entry, unless a single proposal is larger: some hundred typical
+/// proposals. A follower stores this much in about a millisecond, so a small proposal does not wait
+/// long behind a large entry.
 const ENTRY_BYTES: usize = 64 << 10;
 
-/// One encoded proposal and who waits for it.
+/// An encoded proposal in the queue, with its caller.
 pub(crate) struct Waiting {
     pub(crate) frame: Vec<u8>,
     pub(crate) deadline: Instant,
     pub(crate) asker: Asker,
 }
 
-/// Who waits for a proposal, and its number. The asker may give up while the proposal is still tried.
+/// The reply channel and the sequence number of a proposal. The caller may stop waiting while the
+/// proposal is still retried.
 pub(crate) struct Asker {
     pub(crate) outcome: oneshot::Sender<Outcome>,
     pub(crate) seat: Seat,
 }
 
 impl Asker {
-    /// The proposal is not tried any more.
+    /// Sends the outcome to the caller and releases the sequence number. The proposal is not
+    /// retried after this.
     fn answer(self, outcome: Outcome) {
-        // Whoever proposed it may have given up.
+        // The caller may have stopped waiting.
         drop(self.outcome.send(outcome));
         drop(self.seat);
     }
@@ -67,7 +74,7 @@ impl Batch {
         }
     }
 
-    /// Takes `next` in, or gives it back if it does not fit.
+    /// Adds `next` to the batch, or returns it if it does not fit.
     fn add(&mut self, next: Waiting) -> Result<(), Waiting> {
         if self.askers.len() >= Position::PLACES
             || self.bytes.len() + next.frame.len() > ENTRY_BYTES
@@ -139,7 +146,7 @@ pub(crate) async fn serve(
         let Some(first) = next else {
             return;
         };
-        // While all seats are taken others arrive, and go along.
+        // Proposals that arrive while this waits for a permit join the batch.
         let seat = tokio::select! {
             biased;
             () = stop.cancelled() => return,
@@ -165,7 +172,8 @@ pub(crate) async fn serve(
     }
 }
 
-/// Answers for a proposal that has waited in vain; it was never sent.
+/// Returns the proposal if its deadline has not passed. Otherwise fails it as `Unavailable`, since
+/// it was never sent.
 fn in_time(waiting: Waiting) -> Option<Waiting> {
     if Instant::now() < waiting.deadline {
         return Some(waiting);

@@ -1,4 +1,5 @@
-//! Sessions as the member keeps them: it renews its own, and as the leader marks conductors as down that did not.
+//! Conductor sessions: a member renews its own session, and the leader marks conductors as down
+//! whose sessions have expired.
 
 use super::{Cluster, Inner};
 use crate::codec::blob::Blob;
@@ -13,9 +14,10 @@ use baton_model::port::cluster::{ProposeError, RenewError, Sessions};
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Weak;
 
-/// Watches sessions for as long as the member runs; acts only while it leads.
+/// Checks for expired sessions for as long as the member runs. Acts only while this member is the
+/// leader.
 pub(crate) async fn watch(inner: Weak<Inner>) {
-    // Without a majority each look fails, 40 times a second; the log tells only the first.
+    // Without a quorum every check fails, 40 times a second; only the first failure is logged.
     let mut failed = Vec::new();
     loop {
         let Some(strong) = inner.upgrade() else {
@@ -65,8 +67,9 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
     }
 }
 
-/// Writes into the log what the leader of `term` has found: here and nowhere else. A proposal that travels on to the next
-/// leader would end a session that this one has renewed meanwhile, on the word of one that could hear nobody.
+/// Proposes `ConductorDown` locally, and only while `term` lasts. The proposal must not be
+/// forwarded: the next leader may have renewed the session meanwhile, and this leader may have seen
+/// it expire only because it was partitioned.
 async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), String> {
     let limit = inner.answers.sessions.periods().ttl;
     let written = async {

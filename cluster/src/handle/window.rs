@@ -1,14 +1,15 @@
-//! Numbers proposals so that a retry is always recognised.
+//! Assigns sequence numbers to proposals, so that a retry is always recognised as a duplicate.
 //!
-//! `apply` remembers the last [`RETRY_SLOTS`] replies of a conductor. A proposal that is still being tried must not
-//! be more than that many numbers behind the newest one, or its retry would be taken for a new proposal.
+//! `apply` stores the last [`RETRY_SLOTS`] replies of each conductor. A proposal that is still
+//! being retried must not fall further than that behind the newest sequence number, or its retry
+//! would be applied as a new proposal.
 
 use baton_model::state::RETRY_SLOTS;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// Hands out the numbers of one life of one conductor. Clones are the same.
+/// Allocates the sequence numbers of one process. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct Window(Arc<Shared>);
 
@@ -24,11 +25,11 @@ struct Numbers {
     in_flight: BTreeSet<u64>,
 }
 
-/// A number in use. It stays with the proposal for as long as that is tried, whether or not somebody still waits for the
-/// outcome; dropping it ends its use.
+/// A sequence number in use; dropping the slot releases it. A proposal keeps its slot while it is
+/// retried, even if the caller has stopped waiting.
 pub(crate) struct Seat {
     window: Window,
-    /// The number.
+    /// The sequence number.
     pub(crate) seq: u64,
 }
 
@@ -55,7 +56,8 @@ impl Window {
         })
     }
 
-    /// Takes the next number, waiting while the oldest one in use is too far behind.
+    /// Allocates the next sequence number, waiting while the oldest number in use is too far
+    /// behind.
     pub(crate) async fn enter(&self) -> Seat {
         loop {
             let left = self.0.left.notified();

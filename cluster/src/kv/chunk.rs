@@ -1,27 +1,31 @@
-//! Splits large values into pieces that an engine may hold, and joins them again at load.
+//! Splits large values into chunks for the storage engine, and joins them again when loading.
 //!
-//! sled puts any page above a quarter of its segment into a file of its own that it never syncs, so no value above
-//! [`CHUNK_MAX`] may reach it. A stored key is the caller's key with two bytes of piece number behind it; the first
-//! piece ends with the number of pieces. Whether the joined bytes are whole is told by the frame inside them.
+//! sled puts any page larger than a quarter of a segment into a separate file that it never syncs,
+//! so no value above [`CHUNK_MAX`] may reach it. A stored key is the caller's key followed by a
+//! two-byte chunk number; the first chunk ends with the number of chunks. The checksum of the frame
+//! verifies the joined value.
 
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use std::collections::BTreeMap;
 
-/// Largest piece, 64 KiB with its count. With 8 MiB segments sled's limit is about 120 KiB a value; half of it leaves room for keys.
+/// Maximum chunk size: 64 KiB including the chunk count. With 8 MiB segments, sled's limit is about
+/// 120 KiB per value; using half of it leaves space for keys.
 pub const CHUNK_MAX: usize = (64 << 10) - 2;
 
-/// Most pieces of one value: 16 MiB, the largest frame there is, and one for its header.
+/// Maximum of chunks per value: enough for the largest frame (16 MiB), plus one for its header.
 const CHUNKS_MAX: usize = 257;
 
 /// An engine that takes values of any size up to 16 MiB.
 pub struct Chunked<E> {
     engine: E,
-    /// Keys whose value takes more than one piece, so that a shorter successor removes the rest. They are few.
+    /// The chunk counts of the few values that have several chunks, so that overwriting with a
+    /// shorter value can remove the surplus chunks.
     large: BTreeMap<(Tree, Vec<u8>), u16>,
 }
 
 impl<E: Engine> Chunked<E> {
-    /// Wraps `engine`, which must hold only what a `Chunked` wrote. Load both trees before the first write.
+    /// Wraps `engine`, which must hold only what a `Chunked` wrote. Load both trees before the
+    /// first write.
     pub const fn new(engine: E) -> Self {
         Self {
             engine,
@@ -77,7 +81,7 @@ impl<E: Engine> Chunked<E> {
         Ok(())
     }
 
-    /// Removes the pieces from number `keep` on that an earlier, longer value left.
+    /// Removes the chunks numbered `keep` and higher of a previous, longer value.
     fn forget(&mut self, tree: Tree, key: &[u8], keep: u16, into: &mut Vec<Op>) {
         if self.large.is_empty() {
             return;

@@ -1,4 +1,5 @@
-//! A disk in memory, for simulation: what was not synced is lost by a power cut, and faults are injected at will.
+//! An in-memory disk for simulation, with fault injection. A simulated power cut loses unsynced
+//! writes.
 
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use crate::identity::Identity;
@@ -23,7 +24,7 @@ struct Content {
     attachment: u64,
     fail_sync: bool,
     full: bool,
-    /// Of so many syncs only one is real, though all report success; zero for an honest disk.
+    /// Only every n-th sync takes effect, though all report success. Zero disables this fault.
     sync_only_every: u64,
     syncs: u64,
     identity: Option<Identity>,
@@ -63,8 +64,8 @@ impl MemDisk {
         }
     }
 
-    /// Cuts the power: whoever is attached can write no more, and of the buffered writes only the `kept` oldest
-    /// reached the disk.
+    /// Simulates a power cut: the attached engine can no longer write, and only the `kept` oldest
+    /// buffered writes survive.
     pub fn cut_power(&self, kept: usize) {
         let mut content = self.content();
         content.attachment += 1;
@@ -81,13 +82,14 @@ impl MemDisk {
         self.content().fail_sync = true;
     }
 
-    /// Sets whether writes are refused for lack of room.
+    /// Sets whether writes fail because the disk is full.
     pub fn set_full(&self, full: bool) {
         self.content().full = full;
     }
 
-    /// Makes a liar of the disk: of `every` syncs only one is real, though all report success. Planted by the chaos tests,
-    /// to show that they would notice a member that acknowledges before it has synced.
+    /// Makes only one in `every` syncs take effect, though all report success. The chaos tests
+    /// inject this fault to show that they would detect a member that acknowledges before it has
+    /// synced.
     pub fn sync_only_every(&self, every: u64) {
         self.content().sync_only_every = every;
     }
@@ -110,7 +112,7 @@ impl MemDisk {
         *self.content().seat.get_or_insert_with(draw)
     }
 
-    /// Forgets the member that was here: another one takes its place.
+    /// Erases the data and the identity, so that a new member can use the disk.
     pub(crate) fn clear(&self) {
         let mut content = self.content();
         content.synced.clear();

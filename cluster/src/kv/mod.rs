@@ -1,9 +1,10 @@
-//! The storage port: two ordered trees of bytes, written in batches, made durable on demand.
+//! The storage port: two ordered key-value trees, written in batches and synced on demand.
 //!
-//! [`Engine`] is all that the log store and the state machine ask of a disk. [`sled`] keeps it in files, [`mem`] in
-//! memory with injectable faults; a write-ahead log or another database would fit behind the same calls. [`Store`]
-//! owns an engine on one thread and groups what is queued into one write and one sync. [`Chunked`] splits values
-//! that an engine must not see whole, and `sealed` encrypts them. No layer here knows what the bytes mean.
+//! [`Engine`] is the only interface that the log store and the state machine need from a disk.
+//! [`sled`] implements it with files, and [`mem`] in memory with fault injection; a write-ahead log
+//! or another database could implement it too. [`Store`] owns an engine on one thread and combines
+//! queued writes into one write and one sync. [`Chunked`] splits large values, and `sealed`
+//! encrypts values. All these layers treat values as opaque bytes.
 
 pub mod chunk;
 pub mod mem;
@@ -22,9 +23,9 @@ use std::sync::Arc;
 /// One of the two trees of a store.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Tree {
-    /// The Raft log, the vote and the committed and purged marks.
+    /// The Raft log, the vote, and the last committed and last purged log ids.
     Log,
-    /// The replicated state, with the mark of the last applied entry beside it.
+    /// The replicated state, and the id of the last applied entry.
     State,
 }
 
@@ -33,18 +34,18 @@ pub enum Tree {
 pub enum Op {
     /// Sets `key` to `value`.
     Put {
-        /// Where.
+        /// The tree to write to.
         tree: Tree,
-        /// Its name; big-endian numbers, so that the order of keys is the order of numbers.
+        /// The key. Numbers in keys are big-endian, so that keys sort numerically.
         key: Vec<u8>,
-        /// Its content, a frame of [`crate::codec`].
+        /// The value, a frame of [`crate::codec`].
         value: Vec<u8>,
     },
     /// Removes `key`.
     Remove {
-        /// Where.
+        /// The tree to remove from.
         tree: Tree,
-        /// Its name.
+        /// The key to remove.
         key: Vec<u8>,
     },
 }
@@ -52,28 +53,29 @@ pub enum Op {
 /// Whether a write must survive a power cut before the call returns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Durability {
-    /// It may be lost, though never before something written earlier is.
+    /// The write may be lost. If it survives, all earlier writes survive too.
     Buffered,
-    /// It, and everything written earlier, is on disk when the call returns.
+    /// The write and all earlier writes are on disk when the call returns.
     Synced,
 }
 
-/// What an engine can fail with. Apart from [`KvError::Busy`], none is retried: a store that failed once is not trusted.
+/// An error of a storage engine. Only [`KvError::Busy`] is retried: a store that failed once is not
+/// trusted.
 #[derive(Debug, thiserror::Error)]
 pub enum KvError {
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error("the store could not {attempt}")]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         attempt: &'static str,
-        /// The system's answer.
+        /// The error from the operating system.
         #[source]
         source: io::Error,
     },
     /// The files do not hold what was written to them.
     #[error("the store is damaged: {detail}")]
     Damaged {
-        /// What was noticed.
+        /// A description of the damage.
         detail: String,
     },
     /// A newer baton wrote the store.
@@ -81,16 +83,16 @@ pub enum KvError {
         "the store was written by a newer version of baton; start that version again, or a later one ({detail})"
     )]
     Newer {
-        /// Which record.
+        /// The error from decoding the record, or the feature level that this version lacks.
         detail: String,
     },
-    /// It is encrypted, and the key is not here.
+    /// The store is encrypted with a key that this conductor does not have.
     #[error(transparent)]
     Key(KeyError),
     /// Another process has the store open.
     #[error("the store is open in another process")]
     Busy,
-    /// The engine broke one of the rules that its safety rests on.
+    /// An invariant on which the durability of the engine depends was violated.
     #[error("internal error of the store: {detail}")]
     Rule {
         /// The rule and what was seen.
@@ -104,10 +106,11 @@ impl From<KvError> for io::Error {
     }
 }
 
-/// What [`Engine::load`] hands each pair to.
+/// The callback that [`Engine::load`] calls for each key and value.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), KvError> + 'a;
 
-/// A store of two trees. Calls come from one thread at a time, in the order that the caller wants on disk.
+/// A store of two trees. Calls come from one thread at a time, in the order that the caller wants
+/// on disk.
 pub trait Engine: Send {
     /// Visits every pair of `tree` in the order of keys.
     ///
@@ -121,7 +124,7 @@ pub trait Engine: Send {
     /// Any; afterwards the engine must not be used again.
     fn write(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError>;
 
-    /// Measures the bytes taken on disk, whenever it is asked and from any thread.
+    /// Returns a function that measures the disk usage in bytes, and that any thread may call.
     fn gauge(&self) -> Gauge;
 }
 

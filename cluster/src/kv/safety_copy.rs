@@ -1,13 +1,12 @@
-//! A copy of a store that is kept while the store is opened.
+//! A copy of the store that protects it while it is being opened.
 //!
-//! sled repairs a store while it opens it, and takes a read that failed for a torn end: what follows is overwritten. So one
-//! failed read, or a kill in the middle of a repair, could cost acknowledged writes. The copy is put back after a start
-//! that failed, by that start or by the next one, and removed once everything has been read.
+//! sled repairs a store while opening it, and treats a failed read as a torn tail, overwriting what
+//! follows. So one failed read, or a kill during a repair, could lose acknowledged writes. After a
+//! failed start, that start or the next restores the copy. The copy is removed once the whole store
+//! has been read.
 //!
-//! ```text
-//! <data>/store.copying/   a copy that is not complete, or not needed any more
-//! <data>/store.before/    the store as it was before a start that has not succeeded
-//! ```
+//! - `<data>/store.copying/`: a copy that is incomplete or no longer needed
+//! - `<data>/store.before/`: the store as it was before a start that has not succeeded
 
 use super::KvError;
 use super::sled::sync_dir;
@@ -19,7 +18,7 @@ fn failed(attempt: &'static str) -> impl FnOnce(io::Error) -> KvError {
     move |source| KvError::Io { attempt, source }
 }
 
-/// See the module.
+/// Manages the safety copy of the store at one path.
 pub(crate) struct SafetyCopy {
     store: PathBuf,
 }
@@ -35,8 +34,9 @@ fn remove(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Copies all files of a directory, and makes them durable. All stay open until the last is copied: an engine that lacks
-/// file descriptors would call the store damaged, so their lack has to show here.
+/// Copies a directory recursively and syncs the files. All files stay open until the last is
+/// copied, so that a shortage of file descriptors fails here; the engine would report it as a
+/// damaged store.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     let mut open = Vec::new();
@@ -61,7 +61,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 impl SafetyCopy {
-    /// Puts back the copy that an earlier process left, if one did, and makes a new one.
+    /// Restores the copy left by an earlier process, if any, and makes a new copy.
     pub(crate) fn make(store: &Path) -> Result<Self, KvError> {
         let made = Self {
             store: store.to_owned(),
@@ -83,7 +83,7 @@ impl SafetyCopy {
         Ok(made)
     }
 
-    /// Makes the store what it was before it was opened. Does nothing if there is no copy.
+    /// Restores the store from the copy. Does nothing if there is no copy.
     pub(crate) fn put_back(&self) -> Result<(), KvError> {
         let before = beside(&self.store, "before");
         if before
@@ -98,7 +98,7 @@ impl SafetyCopy {
         Ok(())
     }
 
-    /// The store has been read; the copy is not needed any more.
+    /// Removes the copy. Call this once the store has been read completely.
     pub(crate) fn remove(self) -> Result<(), KvError> {
         let (before, copying) = (
             beside(&self.store, "before"),
@@ -138,7 +138,7 @@ mod tests {
         fs::write(store.join("db"), "torn").unwrap();
         copy.put_back().unwrap();
         assert_eq!(text(&store), "one");
-        // A process that is killed says nothing; the next one puts the copy back.
+        // A killed process leaves its copy behind; the next process restores it.
         drop(SafetyCopy::make(&store).unwrap());
         fs::write(store.join("db"), "torn").unwrap();
         let copy = SafetyCopy::make(&store).unwrap();

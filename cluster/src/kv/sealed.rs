@@ -3,14 +3,14 @@
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use crate::keys::{KeyError, Keys};
 
-/// Values that are written again at a time, once the first key is another one.
+/// Values re-encrypted per batch after a key rotation.
 const BATCH: usize = 1000;
 
 /// An engine whose values are encrypted, if there are keys.
 pub(crate) struct Sealed<E> {
     engine: E,
     keys: Keys,
-    /// Something was read that is not encrypted with the first key.
+    /// Whether a loaded value was not encrypted with the first key.
     is_outdated: bool,
 }
 
@@ -34,7 +34,8 @@ impl<E: Engine> Sealed<E> {
         }
     }
 
-    /// Encrypts with the first key whatever is not, so that older keys may go. Both trees were loaded.
+    /// Re-encrypts all values that do not use the first key, so that older keys can be removed.
+    /// Both trees must have been loaded.
     pub(crate) fn renew(&mut self) -> Result<(), KvError> {
         if !std::mem::take(&mut self.is_outdated) {
             return Ok(());

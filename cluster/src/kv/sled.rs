@@ -1,17 +1,23 @@
-//! The engine on sled 0.34.7, under the rules that make it safe. Each was found necessary by cutting the power.
+//! The storage engine on sled 0.34.7, with the rules that make it crash-safe. Power-cut tests
+//! showed each rule to be necessary.
 //!
-//! - `flush()` writes but does not fsync on Linux, so a second handle on the data file is synced after each flush.
-//! - Pages above a quarter of a segment become files that nothing syncs, so segments are 8 MiB, values are capped at
-//!   64 KiB by [`super::Chunked`], and the directory of such files must stay empty.
-//! - The segment size is fixed for the life of a store; it is written beside it and checked before opening.
-//! - Opening a damaged store may fail or panic; a failed read during recovery is taken for a torn tail, and what follows
-//!   it is overwritten. So the caller keeps a copy of the store until it has been read ([`super::safety_copy`]).
-//! - A snapshot that was being written when the process died is taken for the newest one, so it is removed first.
+//! - `flush()` writes but does not fsync on Linux, so a second handle on the data file is synced
+//!   after each flush.
+//! - Pages above a quarter of a segment become files that nothing syncs, so segments are 8 MiB,
+//!   values are capped at 64 KiB by [`super::Chunked`], and the directory of such files must stay
+//!   empty.
+//! - The segment size of a store can never change; it is recorded in the `FORMAT` file and checked
+//!   before opening.
+//! - Opening a damaged store may fail or panic. sled treats a failed read during recovery as a torn
+//!   tail and overwrites what follows. So the caller keeps a copy of the store until it has been
+//!   read ([`super::safety_copy`]).
+//! - sled would treat a snapshot that was being written at a crash as the newest, so such a file is
+//!   removed first.
 //! - A batch is atomic within one tree only.
-//! - Nothing else flushes: sled's own timer is off and the one writer thread decides.
-//! - A log-structured store takes a damaged or cut tail for writes that never happened. So every synced write carries
-//!   a count, and the newest count known to be durable is noted in a file beside the store, without a sync of its
-//!   own: a store that opens with a lower count has lost acknowledged writes.
+//! - Only the writer thread flushes; sled's own timer is off.
+//! - A log-structured store treats a damaged or truncated tail as writes that never happened. So
+//!   every synced write stores a counter, and the newest durable counter is also written, unsynced,
+//!   to the `MARK` file. A store that opens with a lower counter has lost acknowledged writes.
 
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use std::fs::{self, File, OpenOptions};
@@ -22,13 +28,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Sixteen times the default: a page, and with it a value, may then be 2 MiB before sled stops syncing it.
+/// Sixteen times the default: a page, and with it a value, may then be 2 MiB before sled stops
+/// syncing it.
 const SEGMENT_SIZE: usize = 8 << 20;
 
-/// Measured: 56 to 70 MiB of resident memory in engine-only runs. The live data is in our own memory anyway.
+/// With this size, engine-only runs used 56 to 70 MiB of resident memory. baton keeps the live data
+/// in its own memory anyway.
 const CACHE_BYTES: u64 = 64 << 20;
 
-/// How many syncs pass between two looks at the directory that must stay empty. About a minute under light load.
+/// The number of syncs between two checks that the `blobs` directory is empty. About a minute under
+/// light load.
 const BLOB_CHECK_EVERY: u32 = if cfg!(debug_assertions) { 1 } else { 1024 };
 
 /// The unit of `st_blocks`, whatever the file system's own is (`stat(2)`).
@@ -38,7 +47,7 @@ const BLOCK: u64 = 512;
 const LOCK_ATTEMPTS: u32 = 500;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
-/// What the `FORMAT` file of a store says.
+/// The content of the `FORMAT` file of a store.
 const FORMAT: &str = "baton-store 1\nengine sled 0.34\nsegment_size 8388608\n";
 const FORMAT_FILE: &str = "FORMAT";
 const BLOBS: &str = "blobs";
@@ -85,12 +94,12 @@ fn from_sled(attempt: &'static str) -> impl FnOnce(::sled::Error) -> KvError {
 impl SledEngine {
     /// Opens the store in `dir`, creating it if the directory is empty or not there.
     ///
-    /// # Errors
-    /// [`KvError::Damaged`] if what is there cannot be opened, [`KvError::Busy`] if another process has it.
+    /// # Errors [`KvError::Damaged`] if what is there cannot be opened, [`KvError::Busy`] if
+    /// another process has it.
     pub fn open(dir: &Path) -> Result<Self, KvError> {
         prepare(dir)?;
-        // A store that this process closed a moment ago is still held by sled's own threads. Another process is kept
-        // out by the lock on the data directory, so waiting here never waits for one.
+        // sled's threads may still hold a store that this process has just closed. The lock on the
+        // data directory excludes other processes, so this never waits for another process.
         for _ in 1..LOCK_ATTEMPTS {
             match Self::open_once(dir) {
                 Err(KvError::Busy) => std::thread::park_timeout(LOCK_PAUSE),
@@ -104,11 +113,13 @@ impl SledEngine {
         let opened = catch_unwind(AssertUnwindSafe(|| open_trees(dir)));
         let (db, log, state, count_tree) = match opened {
             Ok(Ok(trees)) => trees,
-            // sled waits for no lock and reports it as one more I/O error, in words only.
+            // sled does not wait for its lock, and reports the conflict as an I/O error that only
+            // its text identifies.
             Ok(Err(::sled::Error::Io(error))) if error.to_string().contains("lock") => {
                 return Err(KvError::Busy);
             }
-            // The system refused something. An I/O error without its code is sled's own word for a torn file.
+            // An error from the operating system. sled reports a torn file as an I/O error without
+            // an OS error code.
             Ok(Err(::sled::Error::Io(error))) if error.raw_os_error().is_some() => {
                 return Err(failed("open its files")(error));
             }
@@ -160,7 +171,7 @@ impl SledEngine {
         }
     }
 
-    /// Takes up the count, and compares it with the one that was noted.
+    /// Loads the write counter, and fails if it is lower than the counter in the `MARK` file.
     fn check_mark(&mut self) -> Result<(), KvError> {
         let stored = guarded(|| self.count_tree.get(COUNT_KEY).map_err(from_sled("read")))?;
         self.count = match stored {
@@ -370,7 +381,8 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
         .unwrap_or("the engine panicked")
 }
 
-/// sled also panics on damage that it meets late; that must reach the caller as damage.
+/// Converts a panic into `KvError::Damaged`, because sled also panics on damage that it finds after
+/// opening.
 fn guarded<T>(attempt: impl FnOnce() -> Result<T, KvError>) -> Result<T, KvError> {
     catch_unwind(AssertUnwindSafe(attempt)).unwrap_or_else(|panic| {
         Err(KvError::Damaged {
@@ -379,7 +391,7 @@ fn guarded<T>(attempt: impl FnOnce() -> Result<T, KvError>) -> Result<T, KvError
     })
 }
 
-/// A store that is closed notes its last count for good.
+/// Syncs the `MARK` file when the store is closed.
 impl Drop for SledEngine {
     fn drop(&mut self) {
         // If this fails the mark is older, which weakens the check and breaks nothing.
@@ -405,7 +417,8 @@ impl Engine for SledEngine {
 
     fn gauge(&self) -> Gauge {
         let dir = self.dir.clone();
-        // A segment's room is claimed before it is written, so the length of a file says nothing.
+        // Count allocated blocks, not file lengths: sled extends the file for a segment before
+        // writing it.
         Arc::new(move || {
             fs::read_dir(&dir)
                 .into_iter()

@@ -1,9 +1,10 @@
-//! The one owner of an engine: it takes everything queued, writes it in one batch, syncs once, then reports to all.
+//! The single writer of a storage engine. It does group commits: it writes all queued submissions
+//! in one batch, syncs once, and then notifies the submitters.
 //!
-//! Order is the contract. Votes, log entries and state reach the disk in the order in which they were submitted, so
-//! a crash loses a suffix and never a middle. The first failure of any kind is final: it is published as [`Fatal`],
-//! every later submission fails, and the process is expected to exit. A retried fsync may report success for data
-//! that is gone.
+//! Votes, log entries and state reach the disk in the order of submission, so a crash loses only a
+//! suffix of the writes. The first failure of any kind is final: it is published as [`Fatal`],
+//! every later submission fails, and the process is expected to exit. The reason is that a retried
+//! fsync may report success for lost data.
 
 use super::sealed::Sealed;
 use super::{Chunked, Durability, Engine, Gauge, KvError, Op, Tree, Visit};
@@ -15,10 +16,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use tokio::sync::{mpsc, oneshot};
 
-/// Submissions that may wait. Raft has few in flight; a full queue makes the submitter wait, it loses nothing.
+/// Queue capacity. Raft has few submissions in flight; if the queue is full, the submitter waits.
 const QUEUE_MAX: usize = 1024;
 
-/// Operations in one group. A batch this size takes about 40 ms, which bounds what one sync can delay.
+/// Operations in one group. A batch this size takes about 40 ms, which bounds what one sync can
+/// delay.
 const GROUP_OPS_MAX: usize = 4096;
 
 /// Called once with the outcome of a durable write.
@@ -30,7 +32,7 @@ pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 pub struct Fatal {
     /// What failed, with its cause; or why the cluster refuses this process.
     pub what: Arc<str>,
-    /// The cluster does not take this process for a member. To start it again does not help.
+    /// Whether the cluster no longer accepts this process as a member. A restart does not help.
     pub expelled: bool,
 }
 
@@ -39,7 +41,7 @@ pub struct Fatal {
 pub struct FatalSender(Arc<watch::Sender<Option<Fatal>>>);
 
 impl FatalSender {
-    /// An empty place.
+    /// Creates a sender with no error published.
     #[must_use]
     pub fn new() -> Self {
         Self(Arc::new(watch::Sender::new(None)))
@@ -69,7 +71,7 @@ impl FatalSender {
         });
     }
 
-    /// Follows the place.
+    /// Returns a receiver for the fatal error.
     #[must_use]
     pub fn subscribe(&self) -> watch::Receiver<Option<Fatal>> {
         self.0.subscribe()
@@ -85,7 +87,7 @@ impl Default for FatalSender {
 /// One submission.
 struct Job {
     ops: Vec<Op>,
-    /// Who waits for it to be durable.
+    /// The callback for when the write is durable.
     done: Option<Done>,
     /// Everything submitted earlier must be durable before this is written.
     after_sync: bool,
@@ -108,7 +110,8 @@ enum Backend {
         queue: mpsc::Sender<Message>,
         thread: Mutex<Option<JoinHandle<()>>>,
     },
-    /// For simulation: no thread, since one that runs beside simulated time would make the clock run away.
+    /// For simulation: writes without a thread, because simulated time would keep advancing while a
+    /// real thread works.
     Inline(Mutex<Worker>),
 }
 
@@ -128,7 +131,7 @@ impl Opening {
         Self(Sealed::new(Chunked::new(engine), keys))
     }
 
-    /// Encrypts with the first key whatever is not. Both trees must have been visited.
+    /// Re-encrypts all values that do not use the first key. Both trees must have been loaded.
     ///
     /// # Errors
     /// As [`Engine::write`].
@@ -144,7 +147,8 @@ impl Opening {
         self.0.load(tree, visit)
     }
 
-    /// Removes what a load found to be left over, before anything else is written.
+    /// Writes `ops` durably before the writer starts, for example to remove leftovers found while
+    /// loading.
     ///
     /// # Errors
     /// As [`Engine::write`].
@@ -228,7 +232,7 @@ impl Store {
     pub async fn write_durably(&self, ops: Vec<Op>) -> io::Result<()> {
         let (send, receive) = oneshot::channel();
         let done: Done = Box::new(move |outcome| {
-            // Whoever waited may have given up; the write stands all the same.
+            // The caller may have stopped waiting; the write has happened regardless.
             drop(send.send(outcome));
         });
         self.write_then(ops, done).await?;
@@ -256,7 +260,7 @@ impl Store {
         }
     }
 
-    /// Bytes taken on disk. Lists a directory of some files.
+    /// Returns the disk usage in bytes. Blocks to list a directory with a few files.
     #[must_use]
     pub fn disk_bytes(&self) -> u64 {
         (self.0.gauge)()
@@ -359,7 +363,7 @@ impl Worker {
                     Message::Drained(reply) => {
                         self.group(std::mem::take(&mut jobs)).report();
                         ops = 0;
-                        // Nobody waits for the answer any more if this fails.
+                        // This fails only if the caller has stopped waiting.
                         reply.send(()).ok();
                     }
                     Message::Stop => {

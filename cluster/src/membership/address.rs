@@ -1,5 +1,6 @@
-//! Where this member is found. One that came back under another address is heard by nobody, and hears nobody, until
-//! the membership names its new place; so it looks for the leader itself and has it written down.
+//! Updates the address of this member in the membership. A member that restarts with a new address
+//! gets no messages until the membership has that address, so it finds the leader itself and
+//! requests the change.
 
 use crate::codec::peer::{MembershipChange, NotDone, Purpose, Request, Response, Standing};
 use crate::handle::Cluster;
@@ -9,10 +10,12 @@ use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::time::Duration;
 
-/// How long one try to tell of a move may take: the leader writes one entry, and may hold an election first.
+/// Timeout of one attempt to update the address. The leader writes one entry, and an election may
+/// come first.
 const MOVE_LIMIT: Duration = Duration::from_secs(5);
 
-/// What has to be written if this member is found elsewhere than its fellows believe.
+/// Returns the membership change that is needed if this member's address differs from its address
+/// in the membership.
 pub(crate) fn moved(cluster: &Cluster) -> Option<MembershipChange> {
     let id = cluster.conductor().0;
     let member = &cluster.inner().member;
@@ -23,7 +26,7 @@ pub(crate) fn moved(cluster: &Cluster) -> Option<MembershipChange> {
     })
 }
 
-/// The one among the other members that leads, in its own words.
+/// Asks all other members, and returns the response of the member that reports being the leader.
 pub(crate) async fn find_leader(cluster: &Cluster) -> Option<Standing> {
     let others: Vec<String> = {
         let metrics = cluster.raft().metrics();
@@ -47,7 +50,7 @@ pub(crate) async fn find_leader(cluster: &Cluster) -> Option<Standing> {
     leader
 }
 
-/// Tells the leader that this member is found elsewhere now.
+/// Sends this member's new address to the leader.
 pub(crate) async fn tell_of_move(cluster: &Cluster, leader: &Standing) {
     let (me, address) = (cluster.conductor().0, cluster.address());
     let Some(at) = leader.members.get(&leader.conductor) else {
@@ -84,7 +87,7 @@ pub(crate) async fn tell_of_move(cluster: &Cluster, leader: &Standing) {
     }
 }
 
-/// As the leader: writes down where this member is, if it has moved.
+/// On the leader: commits this member's own address if it has changed.
 pub(crate) async fn note_move(cluster: &Cluster) {
     let Some(change) = moved(cluster) else {
         return;

@@ -1,4 +1,5 @@
-//! The leader lets a conductor join: it reserves an id for it, and takes it in. `join.rs` is the side of the conductor that asks.
+//! The leader's side of joining: reserves an id for a conductor and adds it as a learner. `join.rs`
+//! is the client side.
 
 use super::{index, remove};
 use crate::codec::peer::NotDone;
@@ -12,8 +13,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, Instant as _, ServerState};
 use std::collections::BTreeMap;
 
-/// Reserves an id that nobody ever had or will have. Nothing is kept of who it is for: a newcomer that dies before it
-/// has written the id down leaves nothing behind.
+/// Reserves a member id that is unique for all time. The cluster does not store for which
+/// conductor, so a conductor that dies before it has stored the id leaves nothing to clean up.
 pub(crate) async fn reserve(
     raft: &Raft,
     state: &StateView,
@@ -23,7 +24,8 @@ pub(crate) async fn reserve(
     for (other, _) in rivals(raft, 0, member)? {
         refuse_if_alive(raft, state, other, member)?;
     }
-    // The index of an entry is never given twice, and founders lie below the first one. The entry says what is known.
+    // Commit a membership entry that changes nothing, and derive the id from its index. Log indexes
+    // are unique, and adding `FOUNDING_ID_MAX` keeps the id above those of the founders.
     let same = raft
         .metrics()
         .borrow_watched()
@@ -38,8 +40,8 @@ pub(crate) async fn reserve(
     Ok(at + FOUNDING_ID_MAX)
 }
 
-/// Takes a newcomer in as a learner, under the id that was reserved for it. Asked again, it changes nothing. A former
-/// member of the same host name makes room if its session is down: its disk was lost, or it was set up anew.
+/// Adds a new member as a learner under its reserved id. Idempotent. An existing member with the
+/// same host name is removed first if it is down: its disk was lost, or the host was reinstalled.
 pub(crate) async fn admit(
     raft: &Raft,
     state: &StateView,
@@ -91,7 +93,8 @@ fn leading(raft: &Raft) -> Result<RaftId, NotDone> {
     }
 }
 
-/// Other members of the same host name. One with the same address and another name is in the way for good.
+/// Returns the other members with the same host name. Fails if a member with another host name has
+/// the same address.
 fn rivals(raft: &Raft, id: RaftId, member: &Member) -> Result<Vec<(RaftId, Member)>, NotDone> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -118,7 +121,8 @@ fn rivals(raft: &Raft, id: RaftId, member: &Member) -> Result<Vec<(RaftId, Membe
         .collect())
 }
 
-/// Whether a member has a session or was heard a moment ago; only the leader can tell.
+/// Whether a member has a session or has recently acknowledged a heartbeat. Valid only on the
+/// leader.
 fn is_alive(raft: &Raft, state: &StateView, id: RaftId) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();

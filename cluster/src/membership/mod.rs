@@ -1,7 +1,7 @@
-//! Changes of who takes part, made by the leader, one at a time.
+//! Membership changes, which the leader makes one at a time.
 //!
-//! A newcomer is a learner first and votes only once it has caught up. Ids are never given twice: a member with an
-//! empty log under an old id could split the cluster.
+//! A new member starts as a learner and becomes a voter only after it has caught up. Ids are never
+//! reused: a member with an empty log under an old id could cause a split brain.
 
 mod address;
 mod admit;
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 type Written =
     Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
-/// How a failed write is told to the one who asked for it.
+/// Converts a write error of openraft into the error for the caller.
 pub(crate) fn not_done(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> NotDone {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
@@ -47,7 +47,7 @@ fn index(written: Written) -> Result<u64, NotDone> {
         .map_err(not_done)
 }
 
-/// Makes one change, as the leader.
+/// Carries out one membership change on the leader.
 pub(crate) async fn change(raft: &Raft, change: MembershipChange) -> Result<u64, NotDone> {
     match change {
         MembershipChange::Remove(id) => remove(raft, id).await,
@@ -66,9 +66,10 @@ pub(crate) async fn change(raft: &Raft, change: MembershipChange) -> Result<u64,
     }
 }
 
-/// Finishes a change of the voters whose leader has died between the two steps, or for which nobody waited any longer.
-/// Until then each write needs a majority of the former voters too: of two, neither could be lost. Nothing says whether a voter
-/// that goes was to be removed altogether, so it stays as a learner.
+/// Completes a membership change that was left in joint consensus, because the leader died between
+/// its two phases or the caller stopped waiting. Until then, each write also needs a majority of
+/// the old voters; with two old voters, neither may fail. The joint configuration does not record
+/// whether a departing voter was to be removed entirely, so it stays as a learner.
 pub(crate) async fn finish(raft: &Raft) -> Result<(), NotDone> {
     let voters = {
         let metrics = raft.metrics();
@@ -108,7 +109,7 @@ async fn remove(raft: &Raft, id: RaftId) -> Result<u64, NotDone> {
     }
     let ids = BTreeSet::from([id]);
     if votes {
-        // Without `retain` the voter goes altogether instead of becoming a learner.
+        // With `retain` false, the voter is removed entirely instead of becoming a learner.
         index(
             raft.change_membership(ChangeMembers::RemoveVoters(ids), false)
                 .await,

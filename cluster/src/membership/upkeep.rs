@@ -1,7 +1,11 @@
-//! The upkeep of the membership. As the leader: a learner is promoted when votes are missing, a voter that is lost is
-//! replaced, a newcomer that never came and the record of a conductor that is no member are removed; one change at a
-//! time, each logged. As any member: notes where the others are, tells them when it has moved, and ends the process
-//! when the leader says that it was removed.
+//! Automatic maintenance of the membership.
+//!
+//! The leader promotes learners if there are too few voters, replaces lost voters, and removes new
+//! members that never connected and the records of conductors that are not members. It makes one
+//! change at a time and logs each.
+//!
+//! Every member stores the addresses of its peers, reports a change of its own address, and exits
+//! if the leader reports that it was removed.
 
 use crate::codec::peer::MembershipChange;
 use crate::handle::{Cluster, Inner, MEMBERSHIP_LIMIT};
@@ -21,36 +25,40 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Most voters: five survive the loss of two. Every further one makes each write wait for more disks.
+/// Maximum of voters: five tolerate two failures. More voters would make each write wait for more
+/// disks.
 const VOTERS_MAX: usize = 5;
 
-/// Between two looks.
+/// Delay between two maintenance rounds.
 const TICK: Duration = Duration::from_millis(500);
 
-/// A member that was heard within this time is there: ten heartbeats.
+/// A member counts as reachable if it acknowledged a heartbeat within this time, which is about ten
+/// heartbeats.
 const HEARD: Duration = Duration::from_secs(1);
 
-/// A learner is promoted once it is this close: a promotion of one that lags would hold up commits.
+/// A learner is promoted only if it lags by at most this many entries, because a lagging voter
+/// would delay commits.
 const LAG_MAX: u64 = 200;
 
-/// A newcomer that was admitted and has never answered is forgotten after this time; it may ask again.
+/// A new member that has never responded is removed after this time. It may join again.
 const NEWCOMER_LIMIT: Duration = Duration::from_secs(600);
 
-/// A member that does not lead asks the leader this often whether it is still a member.
+/// Interval at which a follower or learner asks the leader whether it is still a member.
 const ASK_AFTER: Duration = Duration::from_secs(3);
 
-/// A member that is found elsewhere than the membership says is heard by nobody until it has told the leader.
+/// The shorter interval for a member whose address has changed, which is unreachable until it has
+/// informed the leader.
 const MOVED_ASK_AFTER: Duration = Duration::from_millis(500);
 
-/// A member as its leader sees it.
+/// The leader's view of one member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Sight {
     voter: bool,
-    /// How long it was not heard; zero if it is there.
+    /// How long the member has been unreachable; zero if it is reachable.
     silent: Duration,
-    /// It has all of the log but a little.
+    /// Whether the member's log lags by at most `LAG_MAX` entries.
     caught_up: bool,
-    /// It was never here.
+    /// Whether the member has neither acknowledged an entry to this leader nor ever had a session.
     new: bool,
 }
 
@@ -76,7 +84,7 @@ fn plan(members: &BTreeMap<RaftId, Sight>, lost_after: Duration) -> Option<Membe
     } else {
         let candidates: Vec<RaftId> = candidates.collect();
         let possible = (voters.len() + candidates.len()).min(VOTERS_MAX);
-        // An even number survives no more losses than the odd one below it.
+        // An even number of voters tolerates no more failures than one voter fewer.
         let wanted = possible - usize::from(possible.is_multiple_of(2));
         if wanted > voters.len() {
             let next = candidates.into_iter().take(wanted - voters.len());
@@ -89,18 +97,18 @@ fn plan(members: &BTreeMap<RaftId, Sight>, lost_after: Duration) -> Option<Membe
         .map(|(id, _)| MembershipChange::Remove(*id))
 }
 
-/// What is remembered between two looks.
+/// The state kept between maintenance rounds.
 struct Keeper {
     /// See [`crate::Options::voter_lost_after`].
     lost_after: Duration,
-    /// Since when the leader has not heard a member.
+    /// The time since which each unreachable member has been unreachable for this leader.
     silent: BTreeMap<RaftId, Instant>,
     noted: Option<KnownPeers>,
     asked: Instant,
 }
 
 impl Cluster {
-    /// Keeps the membership until this member stops.
+    /// Starts the task that maintains the membership until this member stops.
     pub(crate) fn keep_members(&self, lost_after: Duration) {
         let inner = self.inner();
         let keeper = Keeper {
@@ -155,13 +163,13 @@ impl Keeper {
         }
     }
 
-    // --- As the leader ------------------------------------------------------------------------------
+    // --- On the leader ---------------------------------------------------------------------------
 
     async fn lead(&mut self, cluster: &Cluster) {
         note_move(cluster).await;
         let finished = cluster.inner().answers.finish_change(cluster.raft());
         let finished = tokio::time::timeout(MEMBERSHIP_LIMIT, finished).await;
-        // While the voters change, those before and after cannot be told apart here.
+        // During joint consensus, `plan` could not distinguish the old voters from the new voters.
         if let Ok(Ok(())) = finished
             && let Some(change) = plan(&self.sights(cluster), self.lost_after)
         {
@@ -203,7 +211,7 @@ impl Keeper {
                 Duration::ZERO
             } else {
                 let since = *self.silent.entry(*id).or_insert(now);
-                // A member that was not heard at the first look is silent, if only just.
+                // At least 1 ms, because zero would mean that the member is reachable.
                 now.duration_since(since).max(Duration::from_millis(1))
             };
             let matched = metrics
@@ -215,7 +223,8 @@ impl Keeper {
                 voter: voters.contains(id),
                 silent,
                 caught_up: matched.is_some_and(|matched| matched.index + LAG_MAX >= last),
-                // What a leader knows of the log of others ends with its office; the record of a conductor does not.
+                // The replication progress is lost when leadership changes, but the conductor
+                // record is not.
                 new: matched.is_none() && state.conductor(ConductorId(*id)).is_none(),
             };
             sights.insert(*id, sight);
@@ -224,7 +233,7 @@ impl Keeper {
         sights
     }
 
-    // --- As any member ------------------------------------------------------------------------------
+    // --- On every member -------------------------------------------------------------------------
 
     async fn note_peers(&mut self, cluster: &Cluster) {
         let peers = {
@@ -239,7 +248,8 @@ impl Keeper {
                     .collect(),
             }
         };
-        // Before it was admitted it knows nobody, and what it was told is still noted.
+        // Before its admission a member knows no peers; keep the addresses that were stored when it
+        // joined.
         if self.noted.as_ref() == Some(&peers) || peers.addresses.is_empty() && self.noted.is_none()
         {
             return;
@@ -262,8 +272,8 @@ impl Keeper {
         }
     }
 
-    /// A member that was removed, or that is found elsewhere than before, hears nothing more; it has to ask. Whom it
-    /// last knew as the leader may be gone, so it looks at everybody.
+    /// Asks the leader for the membership, because a member that was removed or has a new address
+    /// receives no more messages. The last known leader may be gone, so all members are queried.
     async fn ask_the_leader(&mut self, cluster: &Cluster) {
         let pause = match moved(cluster) {
             Some(_) => MOVED_ASK_AFTER,
@@ -289,7 +299,7 @@ impl Keeper {
     }
 }
 
-/// Lets the cluster use what every member's version can do.
+/// Raises the feature level of the cluster to the highest level that all members support.
 async fn raise_level(cluster: &Cluster) {
     let common = {
         let metrics = cluster.raft().metrics();
@@ -300,7 +310,7 @@ async fn raise_level(cluster: &Cluster) {
             if id == metrics.id {
                 return LEVEL;
             }
-            // One that was not heard yet may run any version.
+            // A member that has not connected yet may run any version.
             lives.level(id).unwrap_or(level::FIRST)
         };
         nodes.map(|(id, _)| level(*id)).min()
@@ -324,7 +334,7 @@ async fn raise_level(cluster: &Cluster) {
     }
 }
 
-/// Conductors that are down and no members.
+/// Returns the conductors that are down and are not members.
 fn strays(cluster: &Cluster) -> Vec<ConductorId> {
     let members: BTreeSet<RaftId> = {
         let metrics = cluster.raft().metrics();

@@ -1,6 +1,8 @@
-//! Makes certificates for conductors: an authority of one cluster, and a certificate of it for each host name.
+//! Creates a certificate authority for one cluster, and a certificate for each conductor's host
+//! name.
 //!
-//! Whoever has `ca.key` can make a conductor of that cluster. It is needed only here: keep it off the conductors.
+//! Anyone with `ca.key` can create a conductor certificate for that cluster. The key is needed only
+//! here: keep it off the conductors.
 
 use baton_model::ids::WallMs;
 use rcgen::{
@@ -17,14 +19,14 @@ const CA_CERTIFICATE: &str = "ca.pem";
 const CA_KEY: &str = "ca.key";
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// What to make.
+/// The certificates to create.
 #[derive(Clone, Debug)]
 pub struct Wanted {
     /// Host names of the conductors, as in their `[DEFAULT] host`.
     pub hosts: Vec<String>,
     /// Names and addresses under which clients reach all of them, such as that of a load balancer.
     pub shared: Vec<String>,
-    /// Where to write. If `ca.pem` and `ca.key` are there already, they sign.
+    /// The output directory. If it already contains `ca.pem` and `ca.key`, that authority signs.
     pub dir: PathBuf,
     /// How many days the conductors' certificates are valid.
     pub days: u16,
@@ -35,31 +37,32 @@ pub struct Wanted {
 /// Why certificates were not made.
 #[derive(Debug, thiserror::Error)]
 pub enum CertsError {
-    /// A name that no file and no certificate can have.
+    /// The host name cannot be used as a file name.
     #[error("`{0}` is no host name")]
     Host(String),
-    /// With it, one conductor could pass for another.
+    /// A shared name is also a conductor's host name, so other conductors could impersonate that
+    /// conductor.
     #[error("`{0}` is the name of a conductor, which the others must not have too")]
     Shared(String),
-    /// There is one already.
+    /// The output file already exists.
     #[error("{} already exists; move it away to create a new one", .0.display())]
     Exists(PathBuf),
-    /// Half of an authority.
+    /// Only one of `ca.pem` and `ca.key` exists.
     #[error("{} is missing; {remedy}", path.display())]
     Missing {
         /// The file.
         path: PathBuf,
-        /// What it is needed for.
+        /// A hint for the operator.
         remedy: &'static str,
     },
-    /// The system refused.
+    /// An I/O operation failed.
     #[error("could not {attempt} {}", path.display())]
     File {
-        /// What was tried.
+        /// The operation that failed.
         attempt: &'static str,
-        /// With which file.
+        /// The affected file or directory.
         path: PathBuf,
-        /// The system's answer.
+        /// The error from the operating system.
         #[source]
         source: io::Error,
     },
@@ -77,7 +80,7 @@ fn file(attempt: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CertsEr
     }
 }
 
-/// Makes them, and says what was written.
+/// Creates the certificates, and returns a text that lists the written files.
 ///
 /// # Errors
 /// [`CertsError`]; no file is ever replaced.
@@ -152,19 +155,21 @@ pub fn make(wanted: &Wanted, now: WallMs) -> Result<String, CertsError> {
     Ok(text)
 }
 
-/// From a day before `now`, since the conductors' clocks may lag behind this one's.
+/// Sets the validity period. It starts a day before `now`, because the conductors' clocks may lag
+/// behind the local clock.
 fn validity(params: &mut CertificateParams, now: WallMs, days: u16) {
     let now = date_time_ymd(1970, 1, 1) + Duration::from_millis(now.0);
     params.not_before = now - DAY;
     params.not_after = now + DAY * u32::from(days);
 }
 
-/// The authority that a key makes; the same key, the same authority.
+/// Returns the parameters of the authority, which depend only on the key.
 fn authority(pair: &KeyPair) -> Result<CertificateParams, CertsError> {
     let mut params = CertificateParams::new(Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    // Two clusters' authorities have two names, or a mix-up would be told as a bad signature.
+    // Give each authority a distinct name; otherwise a mix-up of clusters would be reported as a
+    // bad signature.
     let tail = pair.public_key_raw().iter().rev().take(4);
     let tail: String = tail.map(|byte| format!("{byte:02x}")).collect();
     params

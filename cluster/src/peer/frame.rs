@@ -1,4 +1,5 @@
-//! Messages on a stream: length, number, body. The number joins an answer to its question.
+//! The framing of messages on a stream: length, number, body. The number matches a response to its
+//! request.
 
 use crate::codec::{HEADER_LEN, PAYLOAD_MAX};
 use std::io;
@@ -10,7 +11,7 @@ pub const BODY_MAX: usize = PAYLOAD_MAX + HEADER_LEN;
 /// A numbered message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
-    /// Unique among the questions in flight on a connection.
+    /// Unique among the requests in flight on a connection.
     pub number: u64,
     /// A frame of the codec.
     pub body: Vec<u8>,
@@ -29,7 +30,7 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Message> 
         ));
     }
     let number = stream.read_u64().await?;
-    // Grows with what arrives, so that an announcement alone takes no memory.
+    // The buffer grows as data arrives, so that a large length field alone allocates little memory.
     let mut body = Vec::with_capacity(length.min(64 << 10));
     let read = stream.take(length as u64).read_to_end(&mut body).await?;
     if read != length {

@@ -1,16 +1,18 @@
-//! Which process each peer is: a conductor lives in one process at a time.
+//! Tracks the current process of each peer, to ensure that a conductor runs in only one process at
+//! a time.
 //!
-//! Whoever has the place keeps it for as long as it may live. A process with a later life is heard at once if the one
-//! before it was never heard here. Otherwise somebody has to go and see who is at the conductor's own address
-//! ([`Handshake::Unsure`]): a conductor that was started again is found there itself, and a second process on a copy of
-//! the data finds the first one there. A life that was replaced is never heard again.
+//! The established process stays current as long as it may be alive. A new process is accepted
+//! immediately if this member has seen no other process of that conductor. Otherwise the
+//! conductor's registered address must be probed ([`Handshake::Unsure`]): after a restart the new
+//! process responds there, whereas for a second process on a copy of the data the first process
+//! responds. A replaced process is never accepted again.
 //!
-//! A process that was started on an old copy of its data shows itself by its count of starts or by the end of its log: both
-//! are compared with what this member knows of the conductor ([`Known`]). It must not take part: it has forgotten votes
-//! and entries that it has confirmed.
+//! A process started on an old copy of the data is detected by its start count or its last log
+//! index, which are compared with this member's information ([`Known`]). It must not participate,
+//! because it has lost votes and entries that the conductor had acknowledged.
 //!
-//! Neither a closed connection nor silence tells that a process is gone: one that gets no time to run is silent, and
-//! closes connections on which it was answered late.
+//! Neither a closed connection nor silence proves that a process is gone: a process starved of CPU
+//! time is silent, and closes connections whose responses it sees too late.
 
 use crate::codec::peer::{Process, Refusal};
 use crate::raft::types::RaftId;
@@ -21,8 +23,9 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A process on a machine that cannot be reached is taken for gone after this silence. Sessions are renewed seven times
-/// a second and end after 0.6 s; the network may lose a neighbour for a second or two.
+/// A process on an unreachable machine is considered gone after this time without a message.
+/// Sessions are renewed seven times a second and expire after 0.6 s, but a network outage may last
+/// a second or two.
 pub const SILENCE: Duration = Duration::from_secs(3);
 
 struct Seen {
@@ -30,12 +33,13 @@ struct Seen {
     heard: Instant,
 }
 
-/// What a conductor's data must hold at least, as far as this member knows.
+/// The minimum that a conductor's data and version must have reached, according to this member.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Known {
-    /// So many starts of it were seen by the cluster.
+    /// The conductor's start count as recorded in the replicated state.
     pub starts: StartCount,
-    /// The last log entry that it has confirmed to this leader; zero if this member does not lead.
+    /// The last log index that the conductor has acknowledged to this leader; zero if this member
+    /// is not the leader.
     pub log_end: u64,
     /// The feature level that the cluster uses.
     pub level: u32,
@@ -43,45 +47,48 @@ pub struct Known {
 
 type Memory = Box<dyn Fn(RaftId) -> Known + Send + Sync>;
 
-/// What is known of everybody's processes.
+/// The current process of each peer.
 #[derive(Default)]
 pub struct Lives {
     seen: Mutex<BTreeMap<RaftId, Seen>>,
     memory: OnceLock<Memory>,
 }
 
-/// What to do with a process that says that it is a conductor.
+/// The decision about a process that claims to be a conductor.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Handshake {
-    /// It is.
+    /// The process is accepted as the conductor's current process.
     Heard,
-    /// Another process was, so long ago. It has to be seen whether that one is gone.
+    /// Another process of the conductor is current. The conductor's address must be probed to see
+    /// whether that process is gone.
     Unsure {
-        /// Since it was heard.
+        /// The time since the last message from the other process.
         silent: Duration,
     },
-    /// It is not: a later process was heard, or another one of the same life, or its data is old.
+    /// The process is refused: a process with the same or a higher start count was seen, or its
+    /// data or version is too old.
     Refused(Denied),
 }
 
-/// What is found at a conductor's own address.
+/// The result of probing a conductor's registered address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Found {
-    /// A process of that conductor; the number that it drew.
+    /// A process of that conductor responded, with this nonce.
     Process(u64),
-    /// The machine, and no such process.
+    /// The machine is reachable, but no process of that conductor listens there.
     Nobody,
-    /// Something that takes connections and says nothing: a process that is stopped.
+    /// The connection is accepted but there is no response, as with a suspended process.
     Mute,
-    /// Nothing that could be reached.
+    /// The address is unreachable or unknown.
     Nothing,
 }
 
 impl Found {
-    /// Whether the process that drew `life` may take the place of another one that was `silent` for so long.
+    /// Decides whether the process with `nonce` may replace the current process, whose last message
+    /// was `silent` ago.
     ///
     /// # Errors
-    /// Why not.
+    /// The reason for refusing the new process.
     pub fn judge(self, id: RaftId, life: u64, silent: Duration) -> Result<(), Denied> {
         match self {
             Self::Process(found) if found == life => Ok(()),
@@ -108,12 +115,12 @@ impl Found {
     }
 }
 
-/// Why a process is not heard.
+/// The refusal of a peer process.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Denied {
-    /// In words.
+    /// The message for the operator.
     pub reason: String,
-    /// Whether it ever will be.
+    /// Whether the refused process should retry or exit.
     pub refusal: Refusal,
 }
 
@@ -124,7 +131,8 @@ fn runs_already(id: RaftId) -> String {
 }
 
 impl Lives {
-    /// Sets where the conductors' data is compared. Later calls change nothing.
+    /// Sets the function that returns the requirements for each conductor. Later calls have no
+    /// effect.
     pub fn remember(&self, memory: impl Fn(RaftId) -> Known + Send + Sync + 'static) {
         self.memory.set(Box::new(memory)).ok();
     }
@@ -133,7 +141,8 @@ impl Lives {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether to hear this caller; if so, it is the conductor's life from now on.
+    /// Checks the process of an incoming connection. If accepted, it becomes the conductor's
+    /// current process.
     pub fn greet(&self, id: RaftId, process: Process) -> Handshake {
         let mut all = self.seen();
         let seen = all.get(&id);
@@ -154,11 +163,12 @@ impl Lives {
         }
     }
 
-    /// Whether to believe that this process has a conductor's place: it answered at the conductor's own address, or the
-    /// one before it was found to be gone. If so, it is the conductor's life from now on.
+    /// Makes `process` the conductor's current process, unless it is outdated. Call this if it
+    /// responded at the conductor's registered address, or if the previous process was found to be
+    /// gone.
     ///
     /// # Errors
-    /// Why not.
+    /// The reason for refusing the process.
     pub fn answered(&self, id: RaftId, process: Process) -> Result<(), Denied> {
         let mut all = self.seen();
         let seen = all.get(&id);
@@ -175,10 +185,10 @@ impl Lives {
         memory.map_or(Known::default(), |known| known(id))
     }
 
-    /// Whether a process can do what the cluster uses.
+    /// Checks that the process supports the feature level of the cluster.
     ///
     /// # Errors
-    /// That its version is too old.
+    /// The version of the process is too old.
     pub fn check_version(&self, process: Process) -> Result<(), Denied> {
         let level = self.known(0).level;
         if process.level >= level {
@@ -193,8 +203,9 @@ impl Lives {
         })
     }
 
-    /// Whether a process that was not heard yet may be the conductor's next life. Asked under the lock: what a process
-    /// confirms once it is heard must not count against it.
+    /// Checks whether a new process may become the conductor's current process. Must be called with
+    /// the lock held, so that entries which the process acknowledges after it is accepted are not
+    /// compared with its initial log end.
     fn judge(&self, id: RaftId, seen: Option<&Seen>, process: Process) -> Result<(), Denied> {
         self.check_version(process)?;
         if planted("believe-copies") {
@@ -223,19 +234,21 @@ impl Lives {
         })
     }
 
-    /// The feature level of this conductor's version; `None` if nothing ever came from it.
+    /// Returns the feature level of the conductor's version, or `None` if it has never connected.
     pub fn level(&self, id: RaftId) -> Option<u32> {
         self.seen().get(&id).map(|seen| seen.process.level)
     }
 
-    /// How long nothing came from this conductor; `None` if nothing ever did.
+    /// Returns the time since the last message from the conductor, or `None` if it has never
+    /// connected.
     pub fn silence(&self, id: RaftId) -> Option<Duration> {
         self.seen().get(&id).map(|seen| seen.heard.elapsed())
     }
 
-    /// Returns when another process has taken the place of this one.
+    /// Waits until a process other than the process with `nonce` is the conductor's current
+    /// process.
     pub async fn replaced(&self, id: RaftId, life: u64) {
-        /// Whatever was asked of the former process waits this much longer at most.
+        /// The maximum extra time that a request to the replaced process stays pending.
         const LOOK_EVERY: Duration = Duration::from_secs(1);
         let is_other = |seen: &Seen| seen.process.life != life;
         while !self.seen().get(&id).is_some_and(is_other) {
@@ -243,7 +256,8 @@ impl Lives {
         }
     }
 
-    /// Something came from this life. Whether it is still the conductor's life.
+    /// Records a message from the process with `nonce`. Returns `false` if another process is the
+    /// conductor's current process.
     pub fn heard(&self, id: RaftId, life: u64) -> bool {
         match self.seen().get_mut(&id) {
             Some(seen) if seen.process.life == life => {
@@ -349,7 +363,7 @@ mod tests {
             assert_eq!(judged(Found::Process(22), silent), Ok(()));
             assert_eq!(judged(Found::Nobody, silent), Ok(()));
             assert_eq!(judged(Found::Process(11), silent), Err(Refusal::Twin));
-            // It is stopped, and may go on at any moment.
+            // A suspended process may resume at any moment.
             assert_eq!(judged(Found::Mute, silent), Err(Refusal::Now));
         }
         assert_eq!(judged(Found::Nothing, SILENCE / 2), Err(Refusal::Now));

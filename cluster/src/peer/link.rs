@@ -1,4 +1,5 @@
-//! The asking end: one connection to one peer for one purpose, opened when needed and opened again when lost.
+//! The client side of a peer connection: one connection per peer and purpose, opened on demand and
+//! reopened when lost.
 
 use super::Local;
 use super::frame::{self, Message};
@@ -21,31 +22,32 @@ use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Questions waiting to be written on one connection; a full queue makes the asker wait within its own time limit.
+/// Capacity of the send queue of one connection. If it is full, the caller waits, within its own
+/// timeout.
 const QUEUE_MAX: usize = 1024;
 
-/// Buffer of either direction: a batch of answers to small questions in one system call.
+/// Buffer size for each direction, so that many small messages need only one system call.
 const BUFFER: usize = 64 << 10;
 
-/// Why a question got no answer.
+/// The reason why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LinkError {
-    /// The peer could not be reached; it has not seen the question.
+    /// The peer could not be reached, and has not received the request.
     #[error("conductor {peer} at {address} cannot be reached: {reason}")]
     Unreachable {
-        /// Whom.
+        /// The id of the peer.
         peer: RaftId,
-        /// Where.
+        /// The address of the peer.
         address: String,
-        /// The system's or the peer's words.
+        /// The error message from the operating system or the peer.
         reason: String,
     },
-    /// The question was sent and the answer did not come; the peer may have acted on it.
+    /// The request was sent but no response arrived; the peer may have carried it out.
     #[error("conductor {peer} at {address} did not answer: {reason}")]
     Unanswered {
-        /// Whom.
+        /// The id of the peer.
         peer: RaftId,
-        /// Where.
+        /// The address of the peer.
         address: String,
         /// What happened to the connection.
         reason: String,
@@ -58,7 +60,8 @@ struct Connection {
     outgoing: mpsc::Sender<Message>,
     waiting: Mutex<Option<Waiting>>,
     next: AtomicU64,
-    /// Answers received: a connection on which nothing comes while a question times out is taken for dead.
+    /// The number of responses received. If it does not change while a request times out, the
+    /// connection is considered dead.
     received: AtomicU64,
     closed: CancellationToken,
 }
@@ -68,14 +71,14 @@ impl Connection {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes everybody who waits for an answer, and lets nobody wait any more.
+    /// Fails all pending requests and rejects new requests.
     fn close(&self) {
         self.closed.cancel();
         drop(self.waiting().take());
     }
 }
 
-/// Forgets a question whose asker is gone.
+/// A guard that removes a request from the pending requests when its caller stops waiting.
 struct Asked<'a> {
     connection: &'a Connection,
     number: u64,
@@ -93,31 +96,32 @@ impl Drop for Asked<'_> {
 pub struct Dialer {
     /// Opens streams.
     pub transport: Arc<dyn Transport>,
-    /// Who we say we are.
+    /// The identity of this process, sent in each `Hello`.
     pub local: Local,
     /// Our host name.
     pub host: String,
-    /// Which process each peer is.
+    /// Tracks the current process of each peer.
     pub lives: Arc<Lives>,
-    /// Tells who and where a member is; set once the membership is known.
+    /// Looks up the host name and address of a member. Set once the Raft instance is running.
     pub known: OnceLock<Known>,
-    /// Where to tell that this process must not take part any more. Who is no member takes none.
+    /// Retires this member if a peer refuses it permanently. `None` if this process is not a
+    /// member.
     pub(crate) retirement: Option<Retirement>,
     /// Owns the connections' tasks.
     pub tasks: TaskTracker,
-    /// Ends them.
+    /// Cancels the connections' tasks.
     pub stop: CancellationToken,
 }
 
 impl Dialer {
-    /// Who and where a member is, as far as this one knows.
+    /// Returns the host name and address of a member from the local membership.
     #[must_use]
     pub fn member(&self, id: RaftId) -> Option<Member> {
         self.known.get().and_then(|known| known(id))
     }
 }
 
-/// Tells the host name and the address under which a conductor is known.
+/// A function that returns the host name and address of a member.
 pub type Known = Box<dyn Fn(RaftId) -> Option<Member> + Send + Sync>;
 
 /// One connection to one peer for one purpose. Clones share it.
@@ -133,7 +137,7 @@ struct Inner {
 }
 
 impl Link {
-    /// A link that connects on its first question.
+    /// Creates a link that connects on its first request.
     #[must_use]
     pub fn new(dialer: Arc<Dialer>, peer: RaftId, address: String, purpose: Purpose) -> Self {
         Self(Arc::new(Inner {
@@ -145,13 +149,13 @@ impl Link {
         }))
     }
 
-    /// Whom it leads to.
+    /// The id of the peer.
     #[must_use]
     pub fn peer(&self) -> RaftId {
         self.0.peer
     }
 
-    /// Where it leads to.
+    /// The address of the peer.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.0.address
@@ -173,10 +177,11 @@ impl Link {
         }
     }
 
-    /// Asks, and waits at most `limit` for connection and answer together.
+    /// Sends a request and waits for the response. `limit` covers both connecting and waiting.
     ///
     /// # Errors
-    /// [`LinkError::Unreachable`] if the question was certainly not sent, otherwise [`LinkError::Unanswered`].
+    /// [`LinkError::Unreachable`] if the request was certainly not sent, otherwise
+    /// [`LinkError::Unanswered`].
     pub async fn ask(&self, request: &Request, limit: Duration) -> Result<Response, LinkError> {
         let body = encode_message(request).map_err(|error| self.unreachable(error))?;
         let deadline = tokio::time::Instant::now() + limit;
@@ -206,7 +211,7 @@ impl Link {
             Ok(Err(_)) => Err(self.unanswered("the connection was lost")),
             Err(_) => {
                 if connection.received.load(Ordering::Relaxed) == before {
-                    // After a partition TCP itself may take minutes to try again.
+                    // Reconnect, because after a partition TCP may take minutes to retransmit.
                     connection.close();
                 }
                 Err(self.unanswered(late()))
@@ -243,7 +248,8 @@ impl Link {
             tokio::select! {
                 biased;
                 () = carry(stream, queue, open.clone()) => {}
-                // Its machine has lost power and is back. TCP would not notice while we only wait for an answer.
+                // The peer has a new process, for example after a power loss. TCP would not notice
+                // that while this side only waits for a response.
                 () = lives.replaced(peer, life) => open.close(),
             }
         });
@@ -251,7 +257,7 @@ impl Link {
         Ok(connection)
     }
 
-    /// The stream, once both sides know each other, and the life of the process that answers.
+    /// Performs the handshake. Returns the stream and the nonce of the responding process.
     async fn greet(
         &self,
         (mut stream, proof): (BoxStream, Proof),
@@ -310,7 +316,7 @@ impl Link {
         }
     }
 
-    /// Whether the one who answers is the one who was wanted.
+    /// Checks that the responder is the expected conductor, and not an outdated process of it.
     fn check(&self, conductor: RaftId, process: Process, host: &str) -> Result<(), String> {
         if conductor != self.0.peer {
             return Err(format!("conductor {conductor} answers there"));
@@ -329,7 +335,7 @@ impl Link {
     }
 }
 
-/// Carries questions out and answers in until either direction fails.
+/// Writes requests and reads responses until either direction fails.
 async fn carry(stream: BoxStream, mut queue: mpsc::Receiver<Message>, connection: Arc<Connection>) {
     let (reader, writer) = tokio::io::split(stream);
     let mut reader = BufReader::with_capacity(BUFFER, reader);
@@ -344,7 +350,7 @@ async fn carry(stream: BoxStream, mut queue: mpsc::Receiver<Message>, connection
                 .as_mut()
                 .and_then(|waiting| waiting.remove(&message.number));
             if let Some(asker) = asker {
-                // The asker may have given up this very moment.
+                // The caller may just have stopped waiting.
                 drop(asker.send(response));
             }
         }

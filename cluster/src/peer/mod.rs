@@ -1,9 +1,12 @@
-//! How conductors talk: one TCP (or mutual TLS) connection per peer and purpose, many requests at a time on each.
+//! The connections between conductors: one TCP or mutual TLS connection per peer and purpose, each
+//! with many concurrent requests.
 //!
-//! [`transport`] opens and accepts streams, in production by TCP, in simulation by the simulator. [`frame`] cuts them
-//! into bounded messages. [`link`] asks, [`server`] answers. A peer of another cluster, one that is not whom it was
-//! taken for, the second of two processes with one identity, and one on an old copy of its data ([`incarnations`]) are refused
-//! in the first message. [`certs`] makes the certificates that conductors show each other.
+//! [`transport`] opens and accepts streams, over TCP in production and over the simulated network
+//! in simulation. [`frame`] splits streams into messages of bounded size. [`link`] is the client
+//! side and [`server`] the server side. The handshake refuses a peer of another cluster, a peer
+//! with an unexpected identity, the second of two processes with the same identity, and a process
+//! on an old copy of its data ([`incarnations`]). [`certs`] creates the certificates with which
+//! conductors authenticate.
 
 pub mod certs;
 pub mod frame;
@@ -18,7 +21,7 @@ use crate::codec::peer::Process;
 use crate::raft::types::RaftId;
 use uuid::Uuid;
 
-/// Who we are, as said to every peer.
+/// The identity that this process presents to its peers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Local {
     /// The cluster; nil while joining.

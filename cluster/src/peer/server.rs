@@ -1,4 +1,5 @@
-//! The answering end: accepts connections, checks who calls, and answers many questions at a time on each.
+//! The server side of peer connections: accepts connections, checks the caller's identity, and
+//! handles many concurrent requests on each.
 
 use super::frame::{self, Message};
 use super::transport::{BoxStream, Listener, Transport};
@@ -16,13 +17,14 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Connections at a time: five purposes of some two hundred peers.
+/// Maximum of open connections: five purposes for each of about 200 peers.
 const CONNECTIONS_MAX: usize = 1024;
 
-/// Questions in work on one connection; beyond it nothing more is read from it.
+/// Maximum of concurrent requests on one connection. At the limit, the server stops reading from
+/// it.
 const IN_WORK_MAX: usize = 1024;
 
-/// A caller that has not said who it is after this long is gone, or no member.
+/// Timeout of the handshake. A caller that takes longer is gone, or is not a conductor.
 const GREETING_LIMIT: Duration = Duration::from_secs(5);
 
 /// Pause after a failed accept; the usual cause is that no file descriptors are left.
@@ -31,37 +33,38 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Buffer of either direction.
 const BUFFER: usize = 64 << 10;
 
-/// A caller that has said who it is.
+/// A caller that has completed the handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Caller {
-    /// Its id; zero for somebody who is no member.
+    /// The caller's id; zero for a non-member.
     pub id: RaftId,
     /// What its connection is for.
     pub purpose: Purpose,
-    /// The number that its process drew.
+    /// The nonce of the caller's process.
     pub life: u64,
 }
 
-/// Answers.
+/// Handles the handshakes and requests that a `Server` receives.
 pub trait Answer: Send + Sync {
-    /// Whether to talk to this caller. It may take a look at the caller's own address.
+    /// Accepts or refuses a caller. May probe the caller's registered address.
     fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, Welcome>;
 
-    /// Answers one question. The caller may be gone by then; the work is done all the same.
+    /// Handles one request. It runs to completion even if the caller disconnects.
     fn answer(&self, caller: Caller, request: Request) -> BoxFuture<'_, Response>;
 }
 
-/// What the answering end needs.
+/// The server for peer connections.
 pub struct Server {
-    /// Completes accepted streams.
+    /// Performs the TLS handshake on accepted streams.
     pub transport: Arc<dyn Transport>,
-    /// Answers.
+    /// Handles handshakes and requests.
     pub answer: Arc<dyn Answer>,
     /// Owns the connections' tasks.
     pub tasks: TaskTracker,
-    /// Ends them.
+    /// Stops the server and cancels the connections' tasks.
     pub stop: CancellationToken,
-    /// The last refusal in the log: whoever is refused calls again many times a second.
+    /// The last logged refusal and its time. Limits the logging, because a refused caller retries
+    /// many times a second.
     pub refused: Mutex<Option<(String, Instant)>>,
 }
 

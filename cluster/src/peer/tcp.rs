@@ -32,7 +32,7 @@ impl Transport for Tcp {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<(BoxStream, Proof)>> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
-            // Raft's messages are small and waited for.
+            // Raft messages are small and latency-sensitive.
             stream.set_nodelay(true)?;
             match &self.tls {
                 None => Ok((Box::new(stream) as BoxStream, Proof::None)),

@@ -1,7 +1,9 @@
-//! Mutual TLS between conductors. Both ends show a certificate of the cluster's own authority.
+//! Mutual TLS between conductors. Both ends present a certificate signed by the cluster's own
+//! authority.
 //!
-//! A certificate is for a host name, not for an address: what a conductor says of itself in its first message must be
-//! what its certificate says ([`Proof::check`]), and a conductor's host name is what the cluster knows it by.
+//! A certificate is issued for a host name, not for an address, because the cluster identifies a
+//! conductor by its host name. The host name in a conductor's first message must match its
+//! certificate ([`Proof::check`]).
 
 use super::transport::{BoxStream, Proof};
 use baton_config::tls::{CertificateError, authorities, certificates, private_key};
@@ -84,7 +86,7 @@ impl ServerCertVerifier for SignedByAuthority {
     }
 }
 
-/// Both roles of this conductor.
+/// The TLS configuration of this conductor, as a client and as a server.
 pub struct Tls {
     connector: TlsConnector,
     acceptor: TlsAcceptor,

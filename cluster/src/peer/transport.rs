@@ -1,4 +1,5 @@
-//! Streams between conductors, as a port: [`super::tcp`] in production, the simulator's network in simulation.
+//! Streams between conductors, as a port: [`super::tcp`] in production, the simulator's network in
+//! simulation.
 
 use baton_model::port::BoxFuture;
 use rustls::client::verify_server_name;
@@ -19,7 +20,7 @@ pub trait Transport: Send + Sync {
     /// Connects to `host:port`.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>>;
 
-    /// Whether anything takes connections at `host:port`; nothing is said to it.
+    /// Checks that `host:port` accepts connections, without sending anything.
     fn knock<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move { self.connect(address).await.map(drop) })
     }
@@ -30,12 +31,12 @@ pub trait Transport: Send + Sync {
     /// Completes an accepted stream (the TLS handshake); runs in the connection's own task.
     fn complete(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<BoxStream>>;
 
-    /// As [`Transport::connect`], with what the other end proved of itself.
+    /// Like [`Transport::connect`], but also returns the peer's proof of identity.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<(BoxStream, Proof)>> {
         Box::pin(async move { Ok((self.connect(address).await?, Proof::None)) })
     }
 
-    /// As [`Transport::complete`], with what the other end proved of itself.
+    /// Like [`Transport::complete`], but also returns the peer's proof of identity.
     fn admit(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<(BoxStream, Proof)>> {
         Box::pin(async move { Ok((self.complete(stream).await?, Proof::None)) })
     }
@@ -43,24 +44,24 @@ pub trait Transport: Send + Sync {
 
 /// Accepts streams.
 pub trait Listener: Send {
-    /// The next stream, and whence it comes, for logs.
+    /// Returns the next stream, and its remote address for logging.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, String)>>;
 }
 
-/// What the other end of a connection has proved of itself.
+/// The proof of identity that the peer of a connection has presented.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Proof {
-    /// Nothing was asked for: conductors on one machine, or in a simulation.
+    /// No authentication: for conductors on one machine, or in a simulation.
     None,
     /// This certificate, which the cluster's authority has signed.
     Certificate(CertificateDer<'static>),
 }
 
 impl Proof {
-    /// Whether the other end may call itself `host`.
+    /// Checks that the peer may use the host name `host`.
     ///
     /// # Errors
-    /// Why not, for the operator of either end.
+    /// A message for the operator of either end.
     pub fn check(&self, host: &str) -> Result<(), String> {
         let Self::Certificate(certificate) = self else {
             return Ok(());

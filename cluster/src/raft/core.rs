@@ -1,4 +1,4 @@
-//! The consensus core, and what is asked of it.
+//! The openraft instance, and helper functions that query it.
 
 use super::state_machine::StateMachine;
 use super::types::{RaftId, TypeConfig};
@@ -7,17 +7,17 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
 
-/// The consensus core.
+/// The openraft instance of a member.
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// Whether `id` takes part; only the leader can tell for sure, and everybody else trusts it.
+/// Whether `id` is a member. Only the leader knows for sure, so other members always return `true`.
 pub(crate) fn is_member(raft: &Raft, id: RaftId) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     metrics.state != ServerState::Leader || metrics.membership_config.get_node(&id).is_some()
 }
 
-/// Where a member is found.
+/// Returns the address of a member from the local membership.
 pub(crate) fn address_of(raft: &Raft, id: RaftId) -> Option<String> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -27,7 +27,8 @@ pub(crate) fn address_of(raft: &Raft, id: RaftId) -> Option<String> {
         .map(|member| member.address.clone())
 }
 
-/// Up to where a reader must have applied to see everything committed before now; only the leader can tell.
+/// Returns the index that a reader must have applied to see everything committed so far. Succeeds
+/// only on the leader.
 pub(crate) async fn read_index(raft: &Raft) -> Result<u64, NotDone> {
     match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
         Ok((id, _)) => Ok(id.index()),
@@ -41,8 +42,8 @@ pub(crate) async fn read_index(raft: &Raft) -> Result<u64, NotDone> {
     }
 }
 
-/// Asks the core to hand its office to `to`, as the leader; for zero, to the voter that has most of the log. The
-/// answer does not wait for it.
+/// On the leader, starts a leadership transfer to `to`, or, if `to` is zero, to the voter with the
+/// highest replicated log index. Returns the last log index without waiting for the transfer.
 pub(crate) async fn hand_over(raft: &Raft, to: RaftId) -> Result<u64, NotDone> {
     let (leader, me, to, votes, last) = {
         let metrics = raft.metrics();
@@ -83,8 +84,9 @@ pub(crate) async fn hand_over(raft: &Raft, to: RaftId) -> Result<u64, NotDone> {
     Ok(last.unwrap_or(0))
 }
 
-/// Whose entry was the last before those of `term`, as the leader of it. Whoever led after that proved it to nobody: a proof needs
-/// an entry that a majority has, and then it would be in this log too.
+/// Returns the last leader before `term` that has an entry in this log. A leader between that
+/// leader and `term` never confirmed its leadership: that needs a committed entry, which would be
+/// in this log too.
 pub(crate) async fn leader_before(raft: &Raft, term: u64) -> Option<RaftId> {
     let found = raft.with_raft_state(move |state| {
         let ids = &state.log_ids;
@@ -95,7 +97,7 @@ pub(crate) async fn leader_before(raft: &Raft, term: u64) -> Option<RaftId> {
     Some(found.await.ok()??.leader_id.node_id)
 }
 
-/// The term in which this member is.
+/// Returns this member's current term.
 pub(crate) fn term_of(raft: &Raft) -> u64 {
     raft.metrics().borrow_watched().current_term
 }

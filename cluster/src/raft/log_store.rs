@@ -1,7 +1,8 @@
-//! The Raft log, the vote, and the marks of what is committed and purged.
+//! Stores the Raft log, the vote, and the last committed and last purged log ids.
 //!
-//! The un-purged log is kept in memory, some thousand entries; the disk is read at open only. Votes and entries go to
-//! the one writer in the order in which openraft issues them: a vote that overtook an entry could lose a commit.
+//! The unpurged log, a few thousand entries, is kept in memory; the disk is read only at startup.
+//! Votes and entries go to the single writer in the order in which openraft issues them, because a
+//! vote that overtook an entry could lose a commit.
 
 use crate::codec::CodecError;
 use crate::codec::raft::{
@@ -27,7 +28,8 @@ const ENTRY_PREFIX: u8 = 0x10;
 /// Keys removed in one batch. A batch stalls the writer; 2000 of them take some 20 ms.
 const REMOVE_CHUNK: usize = 2000;
 
-/// Bytes of entries in one message to a follower, unless a single entry is larger. Well under the 16 MiB of a frame.
+/// Bytes of entries in one message to a follower, unless a single entry is larger. Well under the
+/// 16 MiB of a frame.
 const SEND_BYTES_MAX: usize = 4 << 20;
 
 fn entry_key(index: u64) -> Vec<u8> {
@@ -45,10 +47,11 @@ fn put(key: Vec<u8>, value: Vec<u8>) -> Op {
     }
 }
 
-/// What is wrong with a stored record, in the store's terms.
+/// Converts a decoding error into a storage error: either damage, or data from a newer version.
 pub(crate) fn unreadable(error: CodecError) -> KvError {
     match error {
-        // Its checksum holds, so it is what was written: a record or a variant that this version does not know.
+        // The checksum is correct, so the record is intact but has a layout or variant that this
+        // version does not know.
         CodecError::Schema { expected, found } if expected >> 8 == found >> 8 => KvError::Newer {
             detail: error.to_string(),
         },
@@ -69,16 +72,17 @@ pub(crate) fn unreadable(error: CodecError) -> KvError {
 struct Content {
     vote: Option<Vote>,
     committed: Option<LogId>,
-    /// The mark of what is committed is newer than the one on its way to the disk.
+    /// Whether `committed` has changed since it was last queued for writing.
     committed_moved: bool,
     purged: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
 }
 
-/// What was found in the log tree of a store.
+/// The content of the log tree, loaded at startup.
 pub struct LoadedLog {
     content: Content,
-    /// Written at the store's creation and noted beside it: tells a store that came back empty or was swapped.
+    /// A number written into both the store and the identity at creation. Detects a store that was
+    /// emptied or replaced.
     pub anchor: Option<u64>,
 }
 
@@ -160,12 +164,13 @@ pub fn write_anchor(opening: &mut Opening, anchor: u64) -> Result<(), KvError> {
     )])
 }
 
-/// The writes that make the log tree of a new store whose state includes everything up to `base`.
+/// Returns the writes that initialize the log tree of a new store whose state includes all entries
+/// up to `base`.
 ///
 /// # Errors
-/// None that can happen; bincode's signature has one.
+/// Never fails in practice; the `Result` comes from bincode.
 pub fn first_ops(base: LogId) -> Result<Vec<Op>, CodecError> {
-    // Whoever leads next does so in a later term than the base's.
+    // Storing this vote ensures that the next leader has a higher term than `base`.
     let vote = Vote {
         leader_id: base.leader_id,
         committed: false,
@@ -257,7 +262,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
             .map(|(_, entry)| entry)
             .take_while(|entry| {
                 let first = bytes == 0;
-                // One for the entry itself, so that a blank first entry counts as taken.
+                // Count one extra byte per entry, so that `bytes` is not zero after a blank first
+                // entry.
                 bytes += size(entry) + 1;
                 first || bytes <= SEND_BYTES_MAX
             })
@@ -291,8 +297,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        // Written with the next entries, so that it costs no write of its own. It may lag behind: it only says how far
-        // a restarted member may apply before it hears from a leader.
+        // The commit index is written with the next entries, to save a write. It may lag, because
+        // it only limits how far a restarted member applies before a leader contacts it.
         let mut content = self.write();
         content.committed = committed;
         content.committed_moved = true;
@@ -343,7 +349,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let kept = content.entries.split_off(&(log_id.index + 1));
             std::mem::replace(&mut content.entries, kept)
         };
-        // The state that makes these entries superfluous was queued earlier; it must be on disk before they go.
+        // The state that includes these entries was queued earlier, and must be durable before they
+        // are removed.
         let value = encode_log_id(Some(log_id))?;
         self.store
             .write_after_sync(vec![put(PURGED_KEY.to_vec(), value)])

@@ -1,4 +1,5 @@
-//! openraft's ports: its types, its log, its state machine and its network. Nobody outside this crate sees openraft.
+//! The implementations of openraft's traits: type configuration, log storage, state machine and
+//! network. openraft is not exposed outside this crate.
 
 pub mod core;
 pub mod log_store;

@@ -1,4 +1,5 @@
-//! openraft's messages over [`crate::peer`]. Log entries, heartbeats and snapshots have a connection each.
+//! openraft's messages over [`crate::peer`]. Log entries, heartbeats and snapshots have a
+//! connection each.
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::{Purpose, Request, Response, SnapshotHead, Voted};
@@ -25,18 +26,21 @@ use std::time::Duration;
 /// Bytes of records in one part of a snapshot, unless a single record is larger.
 const PART_BYTES: usize = 1 << 20;
 
-/// Bytes of proposals in one message of log entries, unless a single entry is larger. A message has to be stored by
-/// its receiver before the election timeout is over; this much takes some ten milliseconds.
+/// Maximum of proposal bytes in one `AppendEntries` request, unless a single entry is larger. The
+/// follower must store a request within the election timeout; this size takes on the order of ten
+/// milliseconds.
 const MESSAGE_BYTES: usize = 4 << 20;
 
-/// How long a receiver may take to store entries. Its disk may be slow for a moment, and giving up on it only makes the
-/// leader wait and send the same again; a receiver that is gone is noticed by its connection, or by the heartbeats.
+/// How long a follower may take to store entries. Its disk may be briefly slow, and a timeout only
+/// makes the leader back off and resend. A dead follower is detected through its connection or the
+/// heartbeats.
 const STORE_LIMIT: Duration = Duration::from_secs(1);
 
-/// How long a receiver may take to answer one part: it decodes a mebibyte.
+/// Timeout for one part of a snapshot; the receiver has to decode 1 MiB.
 pub(crate) const PART_LIMIT: Duration = Duration::from_secs(10);
 
-/// How long a receiver may take to install: 100,000 records at some 20,000 a second, and room for a slow disk.
+/// Timeout for installing a snapshot: 100,000 records at about 20,000 a second, with a margin for a
+/// slow disk.
 pub const INSTALL_LIMIT: Duration = Duration::from_secs(120);
 
 /// Every link of this process, opened on demand.
@@ -49,7 +53,8 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// No link yet. `first_transfer` numbers this life's snapshot transfers apart from an earlier life's.
+    /// Creates an empty set of links. `first_transfer` is the first snapshot transfer id, which
+    /// must not collide with the ids of earlier processes.
     #[must_use]
     pub(crate) fn new(dialer: Arc<Dialer>, first_transfer: u64, lease: Arc<LeaderLease>) -> Self {
         Self {
@@ -60,12 +65,12 @@ impl Peers {
         }
     }
 
-    /// What the links go over.
+    /// Returns the transport that the links use.
     pub(crate) fn transport(&self) -> Arc<dyn Transport> {
         self.dialer.transport.clone()
     }
 
-    /// The link to `id` for `purpose`; a new one if the peer has moved.
+    /// Returns the link to `id` for `purpose`. Replaces the link if the peer's address has changed.
     #[must_use]
     pub fn link(&self, id: RaftId, address: &str, purpose: Purpose) -> Link {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
@@ -140,13 +145,13 @@ fn unexpected(response: &Response) -> RPCError<TypeConfig> {
     } else {
         format!("the peer answered something else: {response:?}")
     };
-    // Openraft waits before it asks again.
+    // `Unreachable` makes openraft back off before it retries.
     RPCError::Unreachable(Unreachable::from_string(text))
 }
 
 impl Peer {
-    /// Openraft keeps this peer when the membership says that it is found elsewhere; whoever is not found is looked for
-    /// there the next time.
+    /// Sends a request. openraft keeps this client when the member's address changes, so after a
+    /// failure the link is switched to the address in the current membership.
     async fn ask(
         &mut self,
         request: Request,

@@ -1,7 +1,8 @@
-//! The consensus core's runtime: tokio, without anything that draws lots behind our back.
+//! The async runtime for openraft: tokio, without hidden sources of randomness.
 //!
-//! Random numbers come from the seed that the core was started with, and waiters on a watched value wake in order.
-//! Everything else is tokio's, which on one thread with paused time is deterministic.
+//! Random numbers come from the seed that openraft was started with, and the waiters of a watch
+//! channel wake in order. Everything else is tokio's, which is deterministic on one thread with
+//! paused time.
 
 use crate::watch::InOrder;
 use openraft::TokioRuntime;
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 type Inner = DeterministicRng<TokioRuntime>;
 
-/// See the module.
+/// A deterministic `AsyncRuntime` for openraft.
 #[derive(Debug)]
 pub struct Runtime(Inner);
 

@@ -1,4 +1,5 @@
-//! Snapshots: images of the replicated state taken from memory, never from the disk, and how one is received.
+//! Raft snapshots, which are taken from the in-memory state and never from disk, and their
+//! reassembly on the receiver.
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
@@ -8,14 +9,15 @@ use baton_model::state::{ClusterState, Stored};
 use openraft::alias::SnapshotOf;
 use std::sync::Arc;
 
-/// The replicated state at one log entry. Records are shared with the live state, so an image costs pointers.
+/// The replicated state at one log index. The records are shared with the live state, so an image
+/// copies only pointers.
 #[derive(Clone, Debug)]
 pub struct Image(pub Arc<ClusterState>);
 
-/// An image with what it covers.
+/// An image with its last log id and membership.
 pub type Snapshot = SnapshotOf<TypeConfig, Image>;
 
-/// A snapshot while it arrives, in parts and in order.
+/// A snapshot that is being received. Its parts must arrive in order.
 pub struct Arriving {
     head: SnapshotHead,
     parts: u64,
@@ -23,7 +25,7 @@ pub struct Arriving {
 }
 
 impl Arriving {
-    /// Begins.
+    /// Starts receiving the snapshot that `head` announces.
     #[must_use]
     pub const fn new(head: SnapshotHead) -> Self {
         Self {
@@ -33,16 +35,16 @@ impl Arriving {
         }
     }
 
-    /// Which transfer this is.
+    /// The id of the snapshot transfer.
     #[must_use]
     pub const fn transfer(&self) -> u64 {
         self.head.transfer
     }
 
-    /// Takes the next part.
+    /// Adds the next part.
     ///
     /// # Errors
-    /// What is wrong with it, for the sender's log.
+    /// A message for the sender's log, if the part is out of order or cannot be decoded.
     pub fn part(&mut self, number: u64, records: &[Blob]) -> Result<(), String> {
         if number != self.parts {
             return Err(format!(
@@ -58,10 +60,11 @@ impl Arriving {
         Ok(())
     }
 
-    /// Completes the snapshot, if all of it arrived.
+    /// Completes the snapshot.
     ///
     /// # Errors
-    /// What is missing, for the sender's log.
+    /// A message for the sender's log, if parts or records are missing or the membership is
+    /// invalid.
     pub fn finish(self, parts: u64, records: u64) -> Result<(SnapshotHead, Snapshot), String> {
         if (parts, records) != (self.parts, self.records.len() as u64) {
             return Err(format!(

@@ -1,8 +1,10 @@
-//! The replicated state: in memory for everybody, on disk incrementally.
+//! The Raft state machine. The replicated state is in memory for all readers, and is persisted
+//! incrementally.
 //!
-//! `apply` changes memory and notes which records it touched. The touched records go to the state tree together with
-//! the mark of the last applied entry, in one atomic batch, every [`DIRTY_MAX`] records and before every snapshot;
-//! until then the log holds what is needed to apply them again. The log is purged only behind that mark.
+//! `apply` changes the state in memory and marks the changed records as dirty. The dirty records
+//! and the id of the last applied entry are written to the state tree in one atomic batch, whenever
+//! there are [`DIRTY_MAX`] of them and before every snapshot. Until then they can be rebuilt from
+//! the log, which is purged only up to the persisted id.
 
 use crate::codec::CodecError;
 use crate::codec::blob::Blob;
@@ -35,9 +37,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 const META_KEY: &[u8] = &[0x00];
 const RECORD_PREFIX: u8 = 0x01;
 
-/// Touched records that may wait for the disk. Waiting spares writes: a record touched again is written once. It is
-/// bounded by the snapshots, every 2000 entries, which write everything; this bound is for longer distances. A batch
-/// of this size takes some 40 ms of the writer's time, and a restart applies at most as many entries again.
+/// Maximum of dirty records. Delaying saves writes, because a record that changes again is written
+/// once. Snapshots, every 2000 entries, normally persist everything first; this limit matters for
+/// longer snapshot intervals. A batch of this size takes the writer about 40 ms, and a restart
+/// applies at most this many entries again.
 const DIRTY_MAX: usize = 6000;
 
 /// Records in one batch of a snapshot's installation.
@@ -50,7 +53,8 @@ fn stored_key(generation: u32, change: Change) -> Vec<u8> {
     key
 }
 
-/// Turns touched records into writes. They come in the order of their keys, replies of one group one after another.
+/// Turns changed records into write operations. The changes must be in key order, so that the
+/// replies of one group are adjacent.
 struct Writing<'a> {
     state: &'a ClusterState,
     generation: u32,
@@ -89,7 +93,7 @@ impl<'a> Writing<'a> {
     }
 }
 
-/// What was found in the state tree of a store.
+/// The content of the state tree, loaded at startup.
 pub struct LoadedState {
     meta: StateMeta,
     state: ClusterState,
@@ -111,7 +115,7 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
     let mut meta: Option<StateMeta> = None;
     let mut records = Vec::new();
     let mut left_over = Vec::new();
-    // The mark's key is the smallest, so it comes first.
+    // The metadata has the smallest key, so it is visited first.
     opening.load(Tree::State, &mut |key, value| {
         match key {
             [0x00] => meta = Some(decode_meta(value).map_err(unreadable)?),
@@ -151,7 +155,7 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
     })
 }
 
-/// Whether this version can do what the cluster uses.
+/// Fails if the cluster's feature level is higher than this version supports.
 fn check_level(state: &ClusterState) -> Result<(), KvError> {
     let level = state.level();
     if level <= LEVEL {
@@ -162,7 +166,7 @@ fn check_level(state: &ClusterState) -> Result<(), KvError> {
     })
 }
 
-/// The writes that make the state tree of a new store, in batches.
+/// Returns the batches of writes that initialize the state tree of a new store.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].
@@ -198,7 +202,7 @@ pub struct StateMachine {
     view: StateView,
     meta: StateMeta,
     dirty: BTreeSet<Change>,
-    /// The mark on disk is behind.
+    /// Whether entries were applied since the last `persist`.
     behind: bool,
     store: Store,
     fatal: FatalSender,
@@ -210,7 +214,8 @@ pub struct StateMachine {
 }
 
 impl StateMachine {
-    /// Begins with what was loaded. `sinks` are told of every change, in their order.
+    /// Creates the state machine from the loaded state. `sinks` are notified of every change, in
+    /// the given order.
     #[must_use]
     pub fn new(loaded: LoadedState, store: Store, sinks: Vec<Arc<dyn ChangeSink>>) -> Self {
         let applied = loaded.applied().map_or(0, |id| id.index);
@@ -228,7 +233,7 @@ impl StateMachine {
         }
     }
 
-    /// Has the sinks notified of what this start of this conductor proposes.
+    /// Enables notifications for the proposals of this process, if any sink wants them.
     #[must_use]
     pub fn notifying(mut self, conductor: ConductorId, starts: StartCount) -> Self {
         let is_wanted = self.sinks.iter().any(|sink| sink.wants_notifications());
@@ -242,13 +247,13 @@ impl StateMachine {
         self.view.clone()
     }
 
-    /// Follows the index of the last applied entry.
+    /// Returns a receiver for the index of the last applied entry.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.applied.subscribe()
     }
 
-    /// Sends all touched records to the writer.
+    /// Queues all dirty records and the metadata for writing.
     ///
     /// # Errors
     /// If the store failed.
@@ -269,7 +274,7 @@ impl StateMachine {
         self.store.write(ops).await
     }
 
-    /// Applies the proposals of an entry, all of which are readable or none is applied.
+    /// Applies the proposals of an entry. If any of them cannot be decoded, none is applied.
     fn apply_all(&mut self, index: u64, bytes: &Blob) -> io::Result<Vec<Reply>> {
         let proposals = decode_proposals(&bytes.0)?;
         let places = 0..=u8::MAX;
@@ -284,7 +289,8 @@ impl StateMachine {
         Ok(replies)
     }
 
-    /// Applies one proposal. Replicas that disagree are worse than a conductor that is gone, so a panic ends it.
+    /// Applies one proposal. A panic aborts the process, because diverging replicas are worse than
+    /// a lost conductor.
     fn apply_one(&mut self, position: Position, proposal: Proposal) -> Reply {
         let index = position.index;
         let name = proposal.command.name();
@@ -335,7 +341,7 @@ impl StateMachine {
         if self.dirty.len() >= DIRTY_MAX {
             self.persist().await?;
         }
-        // Whoever looks sees it at once; whoever waits is woken once per batch.
+        // Readers see the new index at once; waiters are woken once per batch, in `apply`.
         self.applied.send_if_modified(|applied| {
             *applied = entry.log_id.index;
             false
@@ -375,7 +381,8 @@ impl StateMachine {
             membership: meta.last_membership.clone(),
             generation,
         };
-        // This one small write is the moment of installation; before it the old records are the valid ones.
+        // This single write switches to the new generation atomically; until it is durable, the old
+        // records are valid.
         self.store
             .write_durably(vec![put(META_KEY.to_vec(), encode_meta(&self.meta)?)])
             .await?;
@@ -406,7 +413,7 @@ impl StateMachine {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Any failure here ends the process; say which.
+    /// Reports an error in `outcome` as fatal, naming the failed operation.
     fn noted<T>(&self, doing: &str, outcome: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &outcome {
             self.fatal.report(format!("could not {doing}: {error}"));
@@ -430,7 +437,8 @@ const fn remove(key: Vec<u8>) -> Op {
     }
 }
 
-/// A snapshot taken when the builder was asked for; building it is then only handing it out.
+/// A snapshot builder that holds an image taken at its creation, so building only returns that
+/// image.
 pub struct Builder {
     image: Snapshot,
     current: Arc<Mutex<Option<Snapshot>>>,
@@ -441,7 +449,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        // A newer one may have been installed meanwhile.
+        // A newer snapshot may have been installed meanwhile.
         if current
             .as_ref()
             .is_none_or(|current| current.meta.last_log_id <= self.image.meta.last_log_id)
@@ -473,8 +481,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        // The log will be purged behind this snapshot, so what it covers goes to the writer before the purge does.
-        // A failure is published by the store itself and stops the purge too.
+        // The log will be purged up to this snapshot, so the state must be queued for writing
+        // before the purge. The store itself publishes a failure, which also stops the purge.
         drop(self.persist().await);
         Builder {
             image: self.image(),

@@ -1,6 +1,7 @@
-//! openraft's generic types, named once.
+//! Aliases for openraft's generic types.
 //!
-//! Proposals travel and are stored as encoded bytes, several in an entry; only `apply` decodes them. A conductor's id is openraft's node id.
+//! Proposals are replicated and stored as encoded bytes, several per entry; only `apply` decodes
+//! them. A conductor's id is openraft's node id.
 
 use crate::codec::blob::Blob;
 use baton_model::command::Reply;
@@ -11,7 +12,7 @@ pub type RaftId = u64;
 
 pub use super::runtime::Runtime;
 
-/// Where a member is found.
+/// The host name and address of a member.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct Member {
     /// Host name, unique in the cluster.
@@ -30,19 +31,19 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-/// One tenure of one leader.
+/// A leader's term and node id.
 pub type LeaderId = openraft::alias::LeaderIdOf<TypeConfig>;
-/// The name of a log entry.
+/// The id of a log entry: its leader id and index.
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
 /// A vote.
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 /// A log entry.
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
-/// Who votes and who takes part.
+/// A Raft membership: voters and learners.
 pub type Membership = openraft::Membership<RaftId, Member>;
 /// A membership and the entry that set it.
 pub type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
-/// What a snapshot covers.
+/// The last log id and the membership of a snapshot.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
-/// Its figures.
+/// openraft's metrics, such as role, term and replication progress.
 pub type RaftMetrics = openraft::RaftMetrics<TypeConfig>;

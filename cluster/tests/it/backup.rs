@@ -1,4 +1,4 @@
-//! Backups of a running cluster, and new clusters made of them.
+//! Tests of backing up a running cluster and of restoring the backup as a new cluster.
 
 use crate::support::*;
 use baton_cluster::keys::{Keys, new_key};
@@ -38,7 +38,7 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
     let Reply::Done { index: last, .. } = founders.get(1).propose(create).await.unwrap() else {
         panic!("the node was refused");
     };
-    // From any member, and everything that was acknowledged is in it.
+    // A backup can be taken on any member, and contains everything that was acknowledged.
     let follower = founders.leader().await % 3 + 1;
     let backup = backup_of(founders.get(follower)).await;
     // The leader writes entries of its own at any time: it raises the feature level soon after the
@@ -50,7 +50,8 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
         let state = state.read();
         state.nodes().map(|node| (**node).clone()).collect()
     };
-    // What has happened to the machines since is unknown: none is switched, and no work goes on.
+    // The state of the machines after the backup is unknown, so a restore clears the power state
+    // and fails running work.
     let busy = old.iter_mut().find(|node| node.power_state.is_some());
     let busy = busy.expect("the node that was being cleaned");
     leave_backup(busy);
@@ -98,7 +99,8 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
             !has(&cluster, 1),
             "a conductor of the old cluster is in the new one"
         );
-        // The log goes on behind the old one's: what it numbers is numbered once.
+        // The new log continues after the old log, so serial numbers derived from log indexes are
+        // not reused.
         cluster.propose(node(100 + u128::from(life))).await.unwrap();
         let id = NodeId(Uuid::from_u128(100 + u128::from(life)));
         let serial = state.read().node(id).unwrap().serial;
@@ -134,7 +136,7 @@ async fn conductors_of_a_cluster_that_was_replaced_stop_and_keep_their_data() {
         old.stop(id).await;
     }
     new.propose(node(2)).await.unwrap();
-    // The restore was a mistake.
+    // Suppose that the restore was a mistake: the old cluster can be started again.
     new.shutdown().await;
     for id in [1, 2] {
         old.restart(id).await.unwrap();
@@ -181,7 +183,7 @@ async fn a_backup_that_was_cut_or_changed_is_refused_and_leaves_nothing() {
     }
 }
 
-/// What a store takes grows with what lives in it, not with what was ever written.
+/// The size of the store depends on the live data, not on the total amount ever written.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_disk_is_bounded_by_what_lives() {
     let dir = tempfile::tempdir().unwrap();
@@ -212,7 +214,7 @@ async fn the_disk_is_bounded_by_what_lives() {
         sizes[0] > 100_000,
         "a status that cannot be true: {sizes:?}"
     );
-    // Five times what lives, and 64 MiB: the engine's segments.
+    // The limit allows for five times the live data and for the engine's segments.
     assert!(sizes[3] < 64 << 20, "{sizes:?}");
     founders.stop_all().await;
 }
@@ -255,11 +257,11 @@ async fn with_a_key_no_password_is_on_disk_and_the_key_can_be_replaced() {
     assert!(!contains(&data, b"s3cret-on-disk"));
     assert!(!backup.windows(14).any(|part| part == b"s3cret-on-disk"));
 
-    // Without its key the store stays as it is, and says which key it wants.
+    // Without its key the store is left unchanged, and the error names the missing key.
     let refused = start(with(""), 2).await.err().unwrap();
     let refused = std::error::Error::source(&refused).unwrap().to_string();
     assert!(refused.contains("encryption_key_file"), "{refused}");
-    // One start with both keys, and the old one is not needed any more.
+    // After one start with both keys, the old key is no longer needed.
     for keys in [format!("{new}\n{old}"), new.clone()] {
         let cluster = start(with(&keys), 3).await.unwrap();
         let found = cluster.state().read().node(id).cloned().unwrap();

@@ -86,7 +86,7 @@ async fn many_proposals_at_once_share_entries_and_each_gets_its_own_reply() {
     let leader = founders.get(founders.leader().await);
     let before = *leader.applied().borrow();
     let all = (1..=200).map(|n| {
-        // Every second one is refused: no session like that was ever begun.
+        // Every second proposal is refused, because it names a session that was never started.
         let stranger = Session {
             conductor: ConductorId(5000 + n),
             incarnation: Incarnation(1),
@@ -133,8 +133,8 @@ async fn without_a_majority_a_proposal_fails_and_is_never_called_safe_once_sent(
     let disks = std::array::from_fn::<_, 3, _>(|_| MemDisk::default());
     let mut founders = Founders::start(3, memory(&disks), Compaction::default()).await;
     founders.get(1).propose(change(1)).await.unwrap();
-    // A leader that has already noticed the loss of its majority sends nothing, and may say so.
-    // That is rare and proves nothing, so such a round is repeated.
+    // A leader that has already noticed the loss of its quorum appends nothing, and may return
+    // `Unavailable`. That is rare and proves nothing, so such a round is repeated.
     for n in 2..=5 {
         let leader = founders.leader().await;
         let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
@@ -147,7 +147,8 @@ async fn without_a_majority_a_proposal_fails_and_is_never_called_safe_once_sent(
         assert!(!matches!(read, Ok(Ok(()))), "a read without a quorum");
         let error = outcome.unwrap_err();
 
-        // Of two members the one with the longer log leads, and commits what is in its log.
+        // Of the two members, the member with the longer log wins the election and commits the
+        // entries in its log.
         founders.restart(followers[0]).await.unwrap();
         lonely.propose(change(100 + n)).await.unwrap();
         if has(&lonely, n) {
@@ -221,7 +222,8 @@ async fn a_newcomer_is_caught_up_by_snapshot_promoted_and_removed() {
                 .change_membership(MembershipChange::Remove(id.0))
                 .await
                 .unwrap();
-            // Whoever was asked knows it by now; the others hear of it with the next message.
+            // The member that handled the request has the new membership now; the others get it
+            // with the next message.
             let gone = || (founders.get(1).report().members.len() == 3).then_some(());
             eventually("the newcomer gone", gone).await;
         }
@@ -254,7 +256,7 @@ async fn a_change_of_the_voters_that_was_left_half_done_is_finished() {
     founders.get(leader).change_membership(three).await.unwrap();
     eventually("three voters", role_is(MemberRole::Learner)).await;
 
-    // The leader begins the first step, and nobody asks for the second one.
+    // Dropping the future after its first poll leaves the leader in joint consensus.
     tokio::select! {
         biased;
         _ = founders.get(leader).change_membership(MembershipChange::SetVoters(all)) => panic!("done at once"),
@@ -283,7 +285,8 @@ async fn a_host_name_or_address_in_use_cannot_join() {
 async fn a_peer_of_another_cluster_is_refused() {
     let disks = std::array::from_fn::<_, 2, _>(|_| MemDisk::default());
     let mut others = Founders::start(2, memory(&disks), Compaction::default()).await;
-    // Conductor 1 of one cluster now runs where the other cluster had its own: conductor 2 there takes it for its peer.
+    // Start conductor 1 of a new cluster at the address of the other cluster's conductor 1.
+    // Conductor 2 of the other cluster then mistakes it for its peer.
     others.stop(1).await;
     let mut options = options("c1", Storage::Memory(MemDisk::default()), "");
     options.listen = others.addresses[&ConductorId(1)].clone();

@@ -1,4 +1,5 @@
-//! `kill -9` in a loop: this test binary starts itself as a child that proposes and prints what was acknowledged.
+//! `kill -9` in a loop: this test binary starts itself as a child that proposes and prints what was
+//! acknowledged.
 
 use crate::support::*;
 use baton_cluster::Storage;
@@ -6,7 +7,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// Where the child finds its data directory; its presence makes the test below the child.
+/// The variable with the child's data directory. If it is set, `crash_child` acts as the child
+/// process.
 const DATA: &str = "BATON_TEST_CRASH_DATA";
 /// The first change that the child proposes.
 const FIRST: &str = "BATON_TEST_CRASH_FIRST";
@@ -26,7 +28,8 @@ async fn crash_child() {
         .unwrap();
     let cluster = single(Storage::Directory(dir)).await.unwrap();
     for n in first.. {
-        // Several at a time, so that the kill falls into group commits, snapshots and purges.
+        // Propose several changes at a time, so that the kill hits group commits, snapshots and
+        // purges.
         let batch = (0..8).map(|k| cluster.propose(change(8 * n + k)));
         let done = futures_util::future::join_all(batch).await;
         assert!(done.iter().all(Result::is_ok), "{done:?}");
@@ -52,10 +55,11 @@ async fn kill_9_at_any_moment_loses_nothing_acknowledged() {
             .unwrap();
         let mut acknowledged = None;
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        // Killed after a different amount of work each time, some of it behind a purge of the log.
+        // Kill the child after a different number of proposals in each round, sometimes after a log
+        // purge.
         let wanted = next + round * 13 % 90;
         for line in lines.by_ref() {
-            // The test harness prints its own words on the same line as the first one.
+            // The test harness prints its own output on the same line as the first acknowledgement.
             let Some((_, n)) = line.as_ref().unwrap().split_once("acknowledged ") else {
                 continue;
             };
@@ -66,7 +70,7 @@ async fn kill_9_at_any_moment_loses_nothing_acknowledged() {
         }
         child.kill().unwrap();
         child.wait().unwrap();
-        // What it printed between the last line read and the kill counts too.
+        // The acknowledgements printed between the last line read and the kill count too.
         for line in lines {
             if let Some((_, n)) = line.unwrap().split_once("acknowledged ")
                 && let Ok(n) = n.parse()

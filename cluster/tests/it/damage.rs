@@ -1,4 +1,5 @@
-//! A store that does not hold what was written to it is noticed, reported, left as it is, and never votes again.
+//! Tests that a damaged store is detected, reported and left unchanged, and that its member does
+//! not vote again.
 
 use crate::support::*;
 use baton_cluster::codec::{Schema, encode};
@@ -37,7 +38,8 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files
 }
 
-/// Starts on `data` and judges: everything is there, or the damage is reported, twice, and nothing was touched.
+/// Starts a member on `data`. Asserts that either all changes are present, or two starts report
+/// damage without changing any file. Returns whether damage was reported.
 async fn judge(data: &Path, what: &str) -> bool {
     let before = content(data);
     for _ in 0..2 {
@@ -86,7 +88,7 @@ async fn a_flipped_bit_is_noticed_or_harmless() {
     let original = root.path().join("original");
     template(&original).await;
     let bytes = fs::read(original.join("store/db")).unwrap();
-    // The file is as long as a segment; what was written stands at its beginning.
+    // The file is as long as a segment; the written data is at its beginning.
     let live = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     let mut noticed = 0;
     for n in 0..24 {
@@ -124,7 +126,8 @@ async fn a_store_that_is_gone_or_exchanged_never_votes() {
     assert!(judge(&format, "another format").await);
 }
 
-/// A process that was killed while it started leaves an unfinished snapshot, or a copy of the store beside a torn one.
+/// A process that was killed while it started leaves an unfinished snapshot, or a copy of the store
+/// beside a torn one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_that_was_killed_costs_nothing() {
     let root = tempfile::tempdir().unwrap();
@@ -138,7 +141,8 @@ async fn a_start_that_was_killed_costs_nothing() {
     assert!(!data.join("store.before").exists());
 }
 
-/// The newer version's record, as an older one sees it: its checksum holds, its content is unknown.
+/// Simulates a record from a newer version: its checksum is correct, but its content cannot be
+/// decoded.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_newer_version_wrote_is_no_damage() {
     let root = tempfile::tempdir().unwrap();
@@ -148,7 +152,7 @@ async fn what_a_newer_version_wrote_is_no_damage() {
     opening.load(Tree::Log, &mut |_, _| Ok(())).unwrap();
     let mut key = Vec::new();
     let visit = &mut |found: &[u8], _: &[u8]| {
-        // The mark comes first, then the records.
+        // Find the key of the first record, which follows the one-byte key of the metadata.
         if key.len() <= 1 {
             key = found.to_vec();
         }
@@ -168,7 +172,8 @@ async fn what_a_newer_version_wrote_is_no_damage() {
     assert!(content(root.path()) == before, "a file was changed");
 }
 
-/// An older version in a cluster that uses what only newer ones can do: it ends, says so, and harms nothing.
+/// A version that is too old for the cluster's feature level exits with an error that names the
+/// level, and damages nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_version_that_is_too_old_for_its_cluster_ends_and_says_so() {
     let root = tempfile::tempdir().unwrap();

@@ -1,4 +1,5 @@
-//! How conductors come to take part: founders that look for each other, newcomers, and those that lost their disk.
+//! Tests of how conductors become members: by founding a cluster, by joining, and by rejoining
+//! after a disk loss.
 
 use crate::support::*;
 use baton_cluster::{Cluster, ClusterError, MembershipChange, Options, Storage};
@@ -9,10 +10,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A session so short that a death is noticed within the test.
+/// A session TTL that is short enough for a session to expire during the test.
 const SHORT: Duration = Duration::from_millis(400);
 
-/// Conductors that found a cluster by looking for each other.
+/// Starts the conductors of a test cluster, whose founders discover each other.
 struct Rack {
     root: PathBuf,
     first: BTreeMap<ConductorId, String>,
@@ -70,7 +71,7 @@ impl Rack {
         running
     }
 
-    /// Starts a conductor that is none of the founders, through them.
+    /// Starts a conductor that joins through the founders.
     async fn join(&mut self, id: u64, patience: Duration) -> Result<Cluster, ClusterError> {
         let mut options = self.newcomer(id, &address());
         options.entry.patience = patience;
@@ -123,7 +124,7 @@ async fn stop_all(running: BTreeMap<u64, Cluster>) {
 async fn founders_wait_for_each_other_and_one_that_lost_its_disk_returns_as_a_newcomer() {
     let dir = tempfile::tempdir().unwrap();
     let mut rack = Rack::new(dir.path(), 3);
-    // Two of three found nothing.
+    // A founder does not create the cluster while another founder is missing.
     let mut lonely = Rack::new(&dir.path().join("lonely"), 2);
     let alone = tokio::time::timeout(Duration::from_millis(600), lonely.start(1)).await;
     assert!(alone.is_err(), "a founder alone founded a cluster of two");
@@ -136,7 +137,8 @@ async fn founders_wait_for_each_other_and_one_that_lost_its_disk_returns_as_a_ne
     let old = running[&3].conductor();
     assert_eq!(old, ConductorId(3));
 
-    // Its disk is lost. While its session lives, and nobody may take its name; then it makes room.
+    // Conductor 3 loses its disk. Its host name stays taken until its session expires; then the old
+    // member is replaced.
     running.remove(&3).unwrap().shutdown().await;
     std::fs::remove_dir_all(dir.path().join("c3")).unwrap();
     let returned = rack.start(3).await.unwrap();
@@ -146,7 +148,7 @@ async fn founders_wait_for_each_other_and_one_that_lost_its_disk_returns_as_a_ne
     assert!(has_node(&returned, 1));
     let id = returned.conductor().0;
     running.insert(3, returned);
-    // It gets the vote of its predecessor, which is gone.
+    // The new member replaces the old member as a voter.
     eventually("the newcomer votes", || {
         (voters(&running[&1]) == [1, 2, id]).then_some(())
     })
@@ -157,7 +159,7 @@ async fn founders_wait_for_each_other_and_one_that_lost_its_disk_returns_as_a_ne
         gone.then_some(())
     })
     .await;
-    // A restart is no second admission.
+    // After a restart, the member keeps its id and is not admitted again.
     running.remove(&3).unwrap().shutdown().await;
     let again = rack.start(3).await.unwrap();
     assert_eq!(again.conductor().0, id);
@@ -172,7 +174,7 @@ async fn a_newcomer_that_dies_on_its_way_in_leaves_nothing_and_may_try_again() {
     let mut running = rack.start_all().await;
     let address = address();
     let prepare = |seed| Cluster::prepare(rack.newcomer(7, &address), env(seed));
-    // It reserves an id, and its disk is gone before it comes.
+    // The conductor reserves an id, and loses its disk before it joins.
     let prepared = prepare(70).await.unwrap();
     assert_eq!(running[&1].report().members.len(), 1);
     let occupied = prepare(71).await;
@@ -181,7 +183,8 @@ async fn a_newcomer_that_dies_on_its_way_in_leaves_nothing_and_may_try_again() {
     let (cluster, id) = prepare(72).await.unwrap();
     assert_eq!(cluster, prepared.0);
     assert!(id > prepared.1, "an id was given twice");
-    // It is admitted, and dies before it has heard anything: the same directory goes on, an empty one replaces it.
+    // The conductor is admitted with the prepared directory, and stops. With an empty directory it
+    // joins as a new member that replaces the first.
     let seven = rack.join(7, DEADLINE).await.unwrap();
     assert_eq!(seven.conductor(), id);
     seven.shutdown().await;
@@ -208,7 +211,8 @@ async fn a_second_process_with_a_copy_of_the_data_is_refused_and_harms_nobody() 
     }
 }
 
-/// `leads`: the conductor whose data is copied is the leader, so that only its followers can tell the copy.
+/// If `leads` is true, the conductor whose data is copied is the leader, so that only its followers
+/// can detect the copy.
 async fn second_process(leads: bool) {
     let dir = tempfile::tempdir().unwrap();
     let mut rack = Rack::new(dir.path(), 3);
@@ -223,7 +227,8 @@ async fn second_process(leads: bool) {
     let twice = start(options, 50).await.err().unwrap();
     assert!(matches!(twice, ClusterError::Twice { .. }), "{twice}");
     assert!(twice.to_string().contains("already running"), "{twice}");
-    // The same with an address of its own: its peers hear the first one and refuse the second.
+    // The copy with a different address: the peers keep accepting the first process and refuse the
+    // second.
     let mut options = rack.options(2, &address());
     options.storage = Storage::Directory(dir.path().join("copy"));
     options.patience = Duration::from_millis(300);
@@ -242,7 +247,7 @@ async fn second_process(leads: bool) {
         .cloned();
     assert_eq!(record.unwrap().incarnation, session.incarnation);
     assert!(!has(&running[&1], 1000));
-    // The leader tells it to end; the first one is asked nothing.
+    // The second process is made to exit; the first process is unaffected.
     let mut fatal = second.fatal();
     let fatal = tokio::time::timeout(DEADLINE, fatal.wait_for(Option::is_some)).await;
     let fatal = fatal.unwrap().unwrap().clone().unwrap();
@@ -275,7 +280,7 @@ async fn more_than_five_are_learners_and_one_of_them_takes_the_vote_of_a_lost_vo
         .await;
     }
     assert_eq!(running[&1].report().members.len(), 6);
-    // A voter dies; the sixth, so far a learner, votes in its place.
+    // A voter dies, and the only learner replaces it.
     let leader = running[&1].leader().unwrap();
     let learner = |running: &BTreeMap<u64, Cluster>| {
         let votes = voters(&running[&1]);
@@ -298,7 +303,7 @@ async fn more_than_five_are_learners_and_one_of_them_takes_the_vote_of_a_lost_vo
         (votes.contains(&sixth) && !votes.contains(&lost) && votes.len() == 5).then_some(())
     })
     .await;
-    // A member that is removed hears so, and ends.
+    // A removed member learns of its removal and exits.
     let outcast = running.remove(&6).or_else(|| running.remove(&5)).unwrap();
     let remove = MembershipChange::Remove(outcast.conductor().0);
     running[&1].change_membership(remove).await.unwrap();
@@ -310,7 +315,8 @@ async fn more_than_five_are_learners_and_one_of_them_takes_the_vote_of_a_lost_vo
     stop_all(running).await;
 }
 
-/// The leader that it last knew is gone, and nobody can reach it to tell who leads now: it has to find out.
+/// The member's last known leader is gone, and the new leader cannot reach it at its old address,
+/// so the member has to find the leader itself.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_comes_back_elsewhere_finds_a_leader_that_it_never_heard_of() {
     let dir = tempfile::tempdir().unwrap();
@@ -343,7 +349,8 @@ async fn a_member_that_comes_back_elsewhere_finds_a_leader_that_it_never_heard_o
     stop_all(running).await;
 }
 
-/// Three members, c3 behind the others by what c1 and c2 acknowledged, and c2 on a copy of its data from before that.
+/// Sets up three members: c3 lacks entries that c1 and c2 acknowledged, and c2 is reverted to a
+/// copy of its data from before these entries. Only c1 is left running.
 async fn one_behind_and_one_reverted(dir: &Path) -> (Rack, BTreeMap<u64, Cluster>) {
     let mut rack = Rack::new(dir, 3);
     let mut running = rack.start_all().await;
@@ -365,7 +372,7 @@ async fn one_behind_and_one_reverted(dir: &Path) -> (Rack, BTreeMap<u64, Cluster
 async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rack, mut running) = one_behind_and_one_reverted(dir.path()).await;
-    // c1 still leads, without a majority, and tells c2.
+    // c1 is still the leader, without a quorum, and refuses c2 as outdated.
     let reverted = rack.start(2).await.unwrap();
     let mut fatal = reverted.fatal();
     let fatal = tokio::time::timeout(DEADLINE, fatal.wait_for(Option::is_some)).await;
@@ -374,7 +381,8 @@ async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
     assert!(told && !fatal.expelled, "{fatal}");
     reverted.shutdown().await;
     drop(reverted);
-    // It remembers, so that c3 cannot win with its vote while c1 is away.
+    // c2 stays retired across restarts, so that c3 cannot win an election with c2's vote while c1
+    // is down.
     running.remove(&1).unwrap().shutdown().await;
     running.insert(3, rack.start(3).await.unwrap());
     let mut left = rack.options(2, &rack.first[&ConductorId(2)]);
@@ -388,7 +396,7 @@ async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
     let write = running[&3].propose(node(50));
     let alone = tokio::time::timeout(Duration::from_secs(2), write).await;
     assert!(alone.is_err(), "c3 took a write with the vote of old data");
-    // With c1 there is a majority that has everything, and c2 is rebuilt from it.
+    // With c1 there is a quorum that has all entries, and c2 is rebuilt from it.
     running.insert(1, rack.start(1).await.unwrap());
     let rebuilt = rack.start(2).await.unwrap();
     assert!(rebuilt.conductor().0 > 16, "it came back under its old id");
@@ -407,7 +415,8 @@ async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
 async fn a_member_whose_applied_changes_are_overruled_says_so_and_keeps_them() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rack, mut running) = one_behind_and_one_reverted(dir.path()).await;
-    // Nobody who knows better is there: c2 and c3 go on without what only c1 has left.
+    // With c1 down, no member can detect the old data: c2 and c3 continue without the entries that
+    // only c1 has.
     running.remove(&1).unwrap().shutdown().await;
     for (id, cluster) in rack.start_some(&[2, 3]).await {
         running.insert(id, cluster);
@@ -423,7 +432,7 @@ async fn a_member_whose_applied_changes_are_overruled_says_so_and_keeps_them() {
     );
     overruled.shutdown().await;
     drop(overruled);
-    // Over any number of starts, until an operator has decided.
+    // Every further start fails too, until an operator has decided.
     for _ in 0..2 {
         let again = rack.start(1).await.err().unwrap();
         assert!(matches!(again, ClusterError::Overruled { .. }), "{again}");

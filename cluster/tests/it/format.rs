@@ -1,3 +1,3 @@
-//! Stored bytes, frozen. When a test here fails, the code is wrong, not the test.
+//! Golden tests of the storage formats. If a test here fails, fix the code, not the test.
 
 mod v01;

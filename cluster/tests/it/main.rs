@@ -1,4 +1,5 @@
-//! The replicated core as a whole: openraft's storage suite, clusters over real sockets, crashes, damage, formats.
+//! Integration tests of the cluster crate: openraft's storage suite, clusters over real sockets,
+//! crashes, damage, and formats.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! The power goes: what was acknowledged is there afterwards, whatever part of the rest reached the disk.
+//! Tests that acknowledged changes survive a power cut, however many of the unsynced writes reached
+//! the disk.
 
 use crate::support::*;
 use baton_cluster::kv::mem::MemDisk;

@@ -1,4 +1,5 @@
-//! Sessions over real sockets: renewed they live, unrenewed they end, and a change of leader ends none that is renewed.
+//! Tests of sessions over real sockets: a renewed session stays valid, even across a leader change,
+//! and an unrenewed session expires.
 
 use crate::support::*;
 use baton_cluster::kv::mem::MemDisk;
@@ -39,7 +40,7 @@ async fn begin(cluster: &Cluster) -> Session {
     session
 }
 
-/// Renews four times in a period, as a conductor does.
+/// Renews the session four times per TTL, as a conductor does.
 fn keep_renewing(cluster: &Cluster, session: Session) -> JoinHandle<()> {
     let cluster = cluster.clone();
     tokio::spawn(async move {
@@ -97,7 +98,7 @@ async fn a_renewed_session_lives_and_a_silent_one_is_declared_down() {
     founders.stop_all().await;
 }
 
-/// A clock that panics once it is told to, as a bug in whoever looks at it would.
+/// A clock that panics once `fails` is set, to simulate a bug in a task that reads the time.
 struct Failing {
     clock: Arc<dyn Clock>,
     fails: AtomicBool,
@@ -117,7 +118,7 @@ impl Clock for Failing {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_watches_no_sessions_any_more_has_to_exit() {
     let mut options = alone(memory(&[MemDisk::default()])(1));
-    // The watch looks several times in a session's time.
+    // The session watch reads the clock several times per TTL.
     options.sessions.ttl = Duration::from_millis(400);
     let env = env(1);
     let clock = Arc::new(Failing {
@@ -145,7 +146,7 @@ async fn a_member_that_watches_no_sessions_any_more_has_to_exit() {
 async fn after_the_leader_is_gone_its_session_ends_and_renewed_ones_go_on() {
     let mut founders = founders().await;
     let leader = founders.leader().await;
-    // Renewed from the start: stopping the leader may take longer than a session lasts.
+    // Start renewing at once, because stopping the leader may take longer than the TTL.
     let (mut survivors, mut renewing) = (Vec::new(), Vec::new());
     for id in (1..=3).filter(|id| *id != leader) {
         let session = begin(founders.get(id)).await;
@@ -173,7 +174,8 @@ async fn after_the_leader_is_gone_its_session_ends_and_renewed_ones_go_on() {
 async fn who_hands_its_office_over_and_falls_silent_keeps_what_was_granted_to_it() {
     let founders = founders().await;
     let leader = founders.leader().await;
-    // Who has just started vouches for nothing; this is about those that could.
+    // A voter that has just started reports its leader lease as waived. Wait, so that only the
+    // transfer waives it.
     tokio::time::sleep(TTL * 2).await;
     let former = founders.get(leader);
     let session = begin(former).await;

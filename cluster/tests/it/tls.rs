@@ -1,4 +1,5 @@
-//! Members that show each other certificates, and a stranger without one.
+//! Tests of mutual TLS: members with valid certificates, and callers with a wrong certificate or
+//! none.
 
 use crate::support::*;
 use baton_cluster::kv::mem::MemDisk;
@@ -16,7 +17,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An authority and one certificate of it, for these names, as files.
+/// Writes a new authority, and one certificate for `names` that it signs, to files in `dir`.
 fn certificates(dir: &Path, names: &[&str]) -> TlsFiles {
     let authority_key = KeyPair::generate().unwrap();
     let mut authority = CertificateParams::new(Vec::new()).unwrap();
@@ -71,7 +72,8 @@ async fn members_with_certificates_agree_and_strangers_are_not_heard() {
         &["stranger", "c1"],
     ));
     let plain: Arc<dyn Transport> = Arc::new(Tcp::default());
-    // A stranger's certificate, none, and a friend's that is not for the name it uses.
+    // Three cases: a certificate from another authority, no certificate, and a valid certificate
+    // for other host names.
     for (transport, why) in [
         (foreign, "invalid peer certificate"),
         (plain, ""),
@@ -114,7 +116,8 @@ async fn a_certificate_of_one_member_is_no_other_member() {
     )
     .await;
     founders.leader().await;
-    // It has the data of conductor 2 and claims to be it, under a name that its certificate does have.
+    // The impostor has the data and the id of conductor 2, but uses a host name that its
+    // certificate covers.
     let data = dir.path().join("spy");
     copy(&dir.path().join("c2"), &data);
     let member = data.join("member.json");

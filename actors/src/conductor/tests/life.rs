@@ -1,4 +1,5 @@
-//! What a conductor cannot do without, and how it lives through a long start.
+//! Tests that the failure of a vital actor is reported, and that a conductor keeps its session
+//! during a slow start.
 
 use super::*;
 use crate::notifier::{NotifierActor, NotifierView};
@@ -37,7 +38,7 @@ async fn the_end_of_an_actor_that_must_live_is_reported() {
         )
         .open(&world.cluster.vitals());
         assert_eq!(world.cluster.ended(), [""; 0]);
-        // Each of them dies of it, so nobody answers.
+        // Each actor panics, so the message gets no response.
         assert!(notifier.send(Panic).await.is_err());
         assert!(one.shared.pool.send(Panic).await.is_err());
         assert!(one.addr.send(Panic).await.is_err());
@@ -57,7 +58,7 @@ async fn the_end_of_an_actor_that_must_live_is_reported() {
 async fn a_node_whose_lock_was_released_in_a_snapshot_is_read_again() {
     local(async {
         let (world, _, only) = World::with_one_of_each().await;
-        // It lives, and owns nothing.
+        // A live conductor in another group, which owns no nodes.
         let holder = Session {
             conductor: ConductorId(2),
             incarnation: Incarnation(1),
@@ -111,7 +112,8 @@ async fn a_node_whose_lock_was_released_in_a_snapshot_is_read_again() {
     .await;
 }
 
-/// A cluster that ends a session which is not renewed in time, as a real one does.
+/// Wraps `Sessions` and records the longest gap between renewals, which a real cluster would
+/// compare with the TTL.
 struct Strict {
     inner: Arc<dyn Sessions>,
     renewed: Mutex<Option<Instant>>,
@@ -133,7 +135,8 @@ impl Sessions for Strict {
     }
 }
 
-/// An environment in which each new node actor takes two milliseconds: it draws the moment of its first read.
+/// An environment in which each random number takes two milliseconds. This slows down the start of
+/// each node actor, which needs one to schedule its first read.
 struct Slow {
     env: Env,
     started: AtomicUsize,

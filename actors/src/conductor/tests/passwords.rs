@@ -1,4 +1,4 @@
-//! A change of the BMC's password with the default options, and the budget of refused logins.
+//! Tests of a BMC password change with the default options, and of the limit on refused logins.
 
 use super::*;
 use tokio::time::sleep;

@@ -1,10 +1,11 @@
-//! Machines that share their power: whom an actor asks first, and what it makes of the answer.
+//! Tests of parent and child nodes that share their power: the order in which they are switched,
+//! and the handling of failures.
 
 use super::*;
 use baton_model::node::provision::Verb;
 use serde_json::{Value, json};
 
-/// An active machine at `10.0.0.<n>` that hangs in `parent`, in this power state.
+/// Creates an active child of `parent` at `10.0.0.<n>`, in the given power state.
 fn child(world: &World, n: u8, parent: NodeId, power: PowerState, own_supply: bool) -> NodeId {
     let id = NodeId(Uuid::from_u128(u128::from(n)));
     let mut record = NodeRecord::new(id, "ipmi".into(), WallMs(0));
@@ -20,7 +21,8 @@ fn child(world: &World, n: u8, parent: NodeId, power: PowerState, own_supply: bo
     id
 }
 
-/// The one conductor of a world, which asks itself about the relatives of its nodes.
+/// Starts a single conductor whose gateway is its own registry, so that requests to relatives stay
+/// local.
 async fn alone(world: &World, nodes: usize) -> Conductor {
     let only = world.conductor(1);
     only.shared.set_gateway(only.registry.clone());

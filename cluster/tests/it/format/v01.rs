@@ -1,4 +1,5 @@
-//! Version 1 of every stored format. `BATON_WRITE_GOLDEN=1` writes files that are missing; it never changes one.
+//! Version 1 of every stored format. `BATON_WRITE_GOLDEN=1` writes files that are missing; it never
+//! changes one.
 
 use baton_cluster::backup::BackupRec;
 use baton_cluster::codec::blob::Blob;

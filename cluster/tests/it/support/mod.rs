@@ -27,10 +27,10 @@ use uuid::Uuid;
 /// Longest wait of any test for a condition; a loaded machine needs a fraction of it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A session that no test outlasts.
+/// A session TTL that is longer than any test.
 pub(crate) const ENDLESS: Duration = Duration::from_secs(3600);
 
-/// Time goes on; labels stay the same.
+/// A clock whose monotonic time advances and whose wall time is constant.
 struct Ticking(tokio::time::Instant);
 
 impl Clock for Ticking {
@@ -42,7 +42,7 @@ impl Clock for Ticking {
     }
 }
 
-/// splitmix64.
+/// A splitmix64 random number generator.
 struct Draws(AtomicU64);
 
 impl Entropy for Draws {
@@ -61,7 +61,7 @@ pub(crate) fn env(seed: u64) -> Env {
     }
 }
 
-/// Counts what it is told.
+/// A `ChangeSink` that counts changes and resets.
 #[derive(Default)]
 pub(crate) struct Counts {
     /// Changes of conductor records, which is what [`change`] proposes. Other changes are not
@@ -83,7 +83,8 @@ impl ChangeSink for Counts {
     }
 }
 
-/// An address that nobody else uses: all of 127.0.0.0/8 leads to this machine, so each test process has one of its own.
+/// Returns an unused address. All of 127.0.0.0/8 is loopback, so each test process derives its own
+/// IP address from its process id.
 pub(crate) fn address() -> String {
     static NEXT: AtomicU16 = AtomicU16::new(7001);
     let [_, a, b, c] = std::process::id().to_be_bytes();
@@ -91,7 +92,7 @@ pub(crate) fn address() -> String {
     format!("127.{}.{b}.{c}:{port}", 100 + a)
 }
 
-/// A member that knows nobody.
+/// Returns the options of a conductor that has no founders or join addresses.
 pub(crate) fn options(host: &str, storage: Storage, address: &str) -> Options {
     Options {
         host_name: host.to_owned(),
@@ -109,7 +110,7 @@ pub(crate) fn options(host: &str, storage: Storage, address: &str) -> Options {
         sessions: SessionPeriods { ttl: ENDLESS },
         patience: Duration::from_secs(20),
         keys: Keys::default(),
-        // Nobody is lost, and everything else that a leader looks after is done.
+        // No voter is ever replaced, but the rest of the membership maintenance runs.
         voter_lost_after: Some(ENDLESS),
     }
 }
@@ -118,7 +119,7 @@ pub(crate) async fn start(options: Options, seed: u64) -> Result<Cluster, Cluste
     Cluster::start(options, env(seed), Vec::new()).await
 }
 
-/// As one of these founders.
+/// Returns the `FirstMembers` of founder `me`.
 pub(crate) fn founder(me: u64, addresses: &BTreeMap<ConductorId, String>) -> Option<FirstMembers> {
     Some(FirstMembers {
         conductor: ConductorId(me),
@@ -126,7 +127,7 @@ pub(crate) fn founder(me: u64, addresses: &BTreeMap<ConductorId, String>) -> Opt
     })
 }
 
-/// A cluster of one.
+/// Returns the options of a single-member cluster.
 pub(crate) fn alone(storage: Storage) -> Options {
     let address = address();
     let mut options = options("c1", storage, &address);
@@ -134,12 +135,12 @@ pub(crate) fn alone(storage: Storage) -> Options {
     options
 }
 
-/// The same, running.
+/// Starts a single-member cluster.
 pub(crate) async fn single(storage: Storage) -> Result<Cluster, ClusterError> {
     start(alone(storage), 1).await
 }
 
-/// Founders 1 to `n`, each with the storage that `storage` names.
+/// A test cluster of founders 1 to `n`, each with the storage that `storage` returns for its id.
 pub(crate) struct Founders {
     pub(crate) addresses: BTreeMap<ConductorId, String>,
     pub(crate) running: BTreeMap<u64, Cluster>,
@@ -152,7 +153,7 @@ pub(crate) struct Founders {
 }
 
 impl Founders {
-    /// Founders whose sessions outlast the test.
+    /// Starts `n` founders whose sessions outlast the test.
     pub(crate) async fn start(
         n: u64,
         storage: impl Fn(u64) -> Storage + Send + Sync + 'static,
@@ -253,7 +254,7 @@ pub(crate) fn directories(root: &Path) -> impl Fn(u64) -> Storage + Send + Sync 
     move |id| Storage::Directory(root.join(format!("c{id}")))
 }
 
-/// A small change that can be told from every other: conductor `1000 + n` comes up.
+/// Returns a small, unique command: `ConductorUp` for conductor `1000 + n`.
 pub(crate) fn change(n: u64) -> Command {
     Command::ConductorUp(ConductorUp {
         session: Session {
@@ -269,7 +270,7 @@ pub(crate) fn change(n: u64) -> Command {
     })
 }
 
-/// Whether that change is in the state.
+/// Whether `change(n)` has been applied on this member.
 pub(crate) fn has(cluster: &Cluster, n: u64) -> bool {
     let state = cluster.state();
     let state = state.read();
@@ -290,14 +291,14 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// A node that is created.
+/// Returns a command that creates node `n`.
 pub(crate) fn node(n: u128) -> Command {
     let id = NodeId(Uuid::from_u128(n));
     let record = NodeRecord::new(id, "fake-hardware".into(), WallMs(1));
     Command::NodeCreate(Box::new(record))
 }
 
-/// Whether that node is in the state.
+/// Whether `node(n)` has been applied on this member.
 pub(crate) fn has_node(cluster: &Cluster, n: u128) -> bool {
     let state = cluster.state();
     let state = state.read();

@@ -1,4 +1,5 @@
-//! One sample of everything that is stored. The matches have no `_` arm: a new variant must get its sample here.
+//! One sample of everything that is stored. The matches have no `_` arm: a new variant must get its
+//! sample here.
 
 use baton_cluster::Member;
 use baton_cluster::codec::blob::Blob;
