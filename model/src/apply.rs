@@ -1,6 +1,7 @@
 //! `apply`: the one function that changes the replicated state.
 //!
-//! It is pure and total. A command is applied whole or refused whole, and a replayed proposal gets its first reply.
+//! It is pure and total. A command is applied whole or refused whole, and a replayed proposal gets
+//! its first reply.
 
 use crate::command::{
     ActOnNode, BreakLock, Command, DiscoveredNode, EditNode, Fence, NodeChange, Proposal, Refusal,
@@ -32,16 +33,16 @@ use crate::state::{Change, ClusterState, ConductorStatus, OutboxEvent, Replied};
 use crate::{level::NEXT, node::kept::Kept};
 use std::sync::Arc;
 
-/// What applying an entry did.
+/// The result of applying a log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Applied {
-    /// The answer for the proposer.
+    /// The reply for the proposer.
     pub reply: Reply,
-    /// The records it touched, in order, each once.
+    /// The records that the entry changed, in order and without duplicates.
     pub changes: Vec<Change>,
 }
 
-/// Applies the proposal that stands at `position`.
+/// Applies the proposal at log position `position`.
 pub fn apply(
     state: &mut ClusterState,
     position: impl Into<Position>,
@@ -86,10 +87,10 @@ struct Entry<'a> {
     state: &'a mut ClusterState,
     position: Position,
     at: WallMs,
-    /// Who proposed it.
+    /// The conductor that proposed the entry.
     by: ConductorId,
     changes: Vec<Change>,
-    /// Objects made by this entry so far, for their serials.
+    /// The number of objects that this entry has created so far, used for their serials.
     made: u64,
 }
 
@@ -150,7 +151,8 @@ impl Entry<'_> {
         }
     }
 
-    // --- Users' commands on nodes -----------------------------------------------------------------
+    // --- Users' commands on
+    // nodes -----------------------------------------------------------------
 
     fn create(&mut self, mut record: NodeRecord) -> Result<Reply, Refusal> {
         if self.state.node(record.id).is_some() {
@@ -163,7 +165,7 @@ impl Entry<'_> {
         record.serial = self.position.serial();
         record.created_at = self.at;
         record.revision = Revision(1);
-        // Stands for a rule of the next version.
+        // Simulates a rule of the next version.
         #[cfg(feature = "next-version")]
         if self.state.level() >= NEXT && record.kept.get("description").is_none() {
             let text = serde_json::Value::from("created by a rule of the next version");
@@ -219,7 +221,7 @@ impl Entry<'_> {
         }
         let before = (record.instance_uuid, record.chassis_uuid);
         for change in edit.edits {
-            // Other versions refuse that too.
+            // Other versions refuse this edit too.
             if level < 2 || !change.is_first_class(&record) {
                 change.check(&record).map_err(Refusal::Rule)?;
             }
@@ -293,7 +295,8 @@ impl Entry<'_> {
         self.change_all(record, holder, changes)
     }
 
-    // --- The owner's commands ---------------------------------------------------------------------
+    // --- The owner's
+    // commands ---------------------------------------------------------------------
 
     fn act(&mut self, act: ActOnNode) -> Result<Reply, Refusal> {
         let mut record = self.record(act.node)?;
@@ -314,7 +317,7 @@ impl Entry<'_> {
         self.change_all(record, act.fence.session, act.changes)
     }
 
-    /// Makes all changes to a record in the name of `session`, or none.
+    /// Applies all changes to a record on behalf of `session`, or none of them.
     fn change_all(
         &mut self,
         mut record: NodeRecord,
@@ -343,7 +346,7 @@ impl Entry<'_> {
         if record.next_intent != next_intent && self.state.level() >= 2 {
             flash_guard::check(self.state, &record).map_err(Refusal::Rule)?;
         }
-        // Nothing is refused any more, so the state may change.
+        // All checks have passed, so the state may be changed from here on.
         record.updated_at = Some(self.at);
         if is_counted && record.queued.is_some() {
             self.count_correction(record.id);
@@ -453,7 +456,7 @@ impl Entry<'_> {
                     });
                 }
                 let told = state.filter(|state| *state != PowerState::Error);
-                // Nothing changes at an adoption, but the compute service has never heard of the state.
+                // An adoption changes nothing, but Nova has not been notified of the state yet.
                 let is_news = changed || cause == PowerCause::Adoption;
                 if let (true, true, Some(told), Some(instance)) =
                     (is_news, notify, told, record.instance_uuid)
@@ -513,7 +516,7 @@ impl Entry<'_> {
                     return Err(Refusal::Rule(Refused::new(503, text)));
                 }
             }
-            // Kept beside the record; see `act`.
+            // These are stored outside the node record; see `change_all`.
             NodeChange::Findings { .. }
             | NodeChange::BiosRegistry(_)
             | NodeChange::Ports(_)
@@ -543,7 +546,8 @@ impl Entry<'_> {
             NodeChange::ForgetRamdisk => ramdisk::leave(record),
             NodeChange::ClaimIntent(id) => match &mut record.intent {
                 Some(intent) if intent.id == id => {
-                    // Even if the holder stays: whatever its former actor has queued at the pool is void.
+                    // The epoch increases even if the holder stays the same, which invalidates the
+                    // calls that its previous actor has queued in the sync pool.
                     record.epoch = record.epoch.next();
                     intent.holder = session.conductor;
                     intent.incarnation = session.incarnation;
@@ -593,7 +597,7 @@ impl Entry<'_> {
             NodeChange::Detour(detour) => record.detour = Some(detour),
             NodeChange::ReleaseIntent(intent) => {
                 if let Some(intent) = held_by(record, session, intent) {
-                    // No life of a conductor has this number.
+                    // No session has incarnation 0.
                     intent.incarnation = Incarnation(0);
                 }
             }
@@ -611,7 +615,8 @@ impl Entry<'_> {
         Ok(())
     }
 
-    // --- Shared -----------------------------------------------------------------------------------
+    // ---
+    // Shared -----------------------------------------------------------------------------------
 
     fn record(&self, node: NodeId) -> Result<NodeRecord, Refusal> {
         self.state
@@ -647,7 +652,7 @@ impl Entry<'_> {
             if self.state.level() >= 2 {
                 record.onsets = Onsets::after(old, &record, self.at);
             }
-            // An instance that goes takes its allocation with it, however it went.
+            // The allocation is deleted whenever its instance is removed, by whatever command.
             if let Some(allocation) = old
                 .allocation_uuid
                 .filter(|_| record.allocation_uuid.is_none())
@@ -726,14 +731,15 @@ impl Entry<'_> {
     }
 }
 
-/// Whether somebody may have repaired what the BMC refused a login for: here, or at the BMC before ending a maintenance.
+/// Whether the cause of a refused BMC login may have been repaired: in the record, or at the BMC
+/// before maintenance was ended.
 fn may_be_repaired(old: &NodeRecord, new: &NodeRecord) -> bool {
     old.driver_info != new.driver_info
         || old.interfaces.power != new.interfaces.power
         || old.maintenance && !new.maintenance
 }
 
-/// The record's intent, if it is this one and `session` holds it.
+/// Returns the record's intent if it has this `id` and `session` holds it.
 fn held_by(record: &mut NodeRecord, session: Session, id: IntentId) -> Option<&mut Intent> {
     record.intent.as_mut().filter(|intent| {
         intent.id == id
@@ -742,8 +748,8 @@ fn held_by(record: &mut NodeRecord, session: Session, id: IntentId) -> Option<&m
     })
 }
 
-/// No power request is under way any more. If the machine has not done what it was asked for, it may do so later, and power
-/// sync then records that instead of undoing it.
+/// Ends the pending power request. If the machine has not reached the target state, it may do so
+/// later, and power sync then records that state instead of reverting it.
 fn end_power_request(record: &mut NodeRecord, conductor: ConductorId, at: WallMs) {
     let target = record.target_power_state.take();
     if target.is_some() && target != record.power_state {
@@ -755,14 +761,15 @@ fn end_power_request(record: &mut NodeRecord, conductor: ConductorId, at: WallMs
     }
 }
 
-/// The text of a verb that the state does not allow.
+/// Returns the error for a verb that the provision state does not allow.
 #[must_use]
 pub fn illegal(record: &NodeRecord, verb: Verb) -> Refused {
     Refused::in_state(record.id, verb, record.provision_state)
 }
 
-/// Makes the node of a backup one of a new cluster. Nobody knows what has happened since the backup, so its work is not continued,
-/// and the machine's power state is read instead of being set to the old one.
+/// Prepares a node from a backup for use in a new cluster. Events since the backup are unknown, so
+/// the node's work is not continued, and the machine's power state is read instead of being
+/// enforced.
 pub fn leave_backup(node: &mut NodeRecord) {
     let held = Held::after_restore(node).filter(|_| PowerDriver::of(node).has_bmc());
     node.held = held.map(Box::new);
@@ -813,7 +820,8 @@ pub(crate) fn move_to(
     record.target_provision_state = if to.is_stable() {
         None
     } else {
-        // Entering a state of the same work keeps an overridden target (manual cleaning stays manual).
+        // Entering a state of the same work keeps an overridden target (manual cleaning stays
+        // manual).
         let kept = record
             .target_provision_state
             .filter(|_| is_clean(record.provision_state) && is_clean(to));

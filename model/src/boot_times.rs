@@ -1,19 +1,22 @@
-//! How long machines take until the deploy agent in their ramdisk calls. A boot that takes much longer has died.
+//! Tracks how long machines take from boot until the deploy agent calls. A boot that takes much
+//! longer is considered hung.
 //!
-//! Machines of one resource class that boot in the same way are alike. Each conductor learns from its own machines, in memory.
+//! Machines with the same resource class and boot interface are one kind. Each conductor measures
+//! its own machines, in memory.
 
 use crate::node::record::NodeRecord;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Boots that are remembered of each kind: the last ones, so that a new ramdisk is learnt within a day of work.
+/// Number of recent boots kept per kind, small enough to adapt to a new ramdisk within a day of
+/// work.
 const BOOTS: usize = 16;
-/// Fewer tell nothing.
+/// Minimum number of boots for an estimate.
 const BOOTS_MIN: usize = 3;
-/// Kinds of machines that are remembered.
+/// Limit of kinds of machines that are tracked.
 const KINDS_MAX: usize = 1000;
 
-/// See the module.
+/// The durations of recent boots, by kind of machine.
 #[derive(Debug, Default)]
 pub struct BootTimes(BTreeMap<Box<str>, VecDeque<Duration>>);
 
@@ -23,7 +26,7 @@ fn kind(node: &NodeRecord) -> Box<str> {
 }
 
 impl BootTimes {
-    /// A machine took so long.
+    /// Records the duration of a boot.
     pub fn learn(&mut self, node: &NodeRecord, took: Duration) {
         if self.0.len() >= KINDS_MAX {
             self.0.clear();
@@ -35,7 +38,7 @@ impl BootTimes {
         times.push_back(took);
     }
 
-    /// The longest that machines of this kind took lately.
+    /// Returns the longest recent boot time of this kind of machine.
     #[must_use]
     pub fn usual(&self, node: &NodeRecord) -> Option<Duration> {
         let times = self.0.get(&kind(node))?;

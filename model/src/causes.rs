@@ -1,8 +1,9 @@
-//! An error in words.
+//! Formats an error with its chain of causes.
 
 use std::error::Error;
 
-/// An error and its causes on one line. hyper's own words, for example, are the same for many causes.
+/// Returns an error and its causes on one line. hyper's own message, for example, is the same for
+/// many causes.
 #[must_use]
 pub fn with_causes(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();

@@ -1,7 +1,8 @@
-//! What enters the Raft log, and what comes back from applying it.
+//! The commands of the Raft log and their replies.
 //!
-//! These types are persisted. They grow as [`crate::level`] says; nothing is edited, reordered or removed, and golden bytes in
-//! `cluster` freeze them. Every time, id and draw that `apply` needs was chosen before the proposal.
+//! These types are persisted. They may only be extended as described in [`crate::level`]; nothing
+//! is edited, reordered or removed, and golden bytes in `cluster` enforce that. Every time, id and
+//! random value that `apply` needs is chosen before the proposal.
 
 pub use crate::ids::Session;
 
@@ -31,25 +32,25 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
 
-/// Names one proposal, so that a retry after a lost answer is recognised. `seq` counts up from each start.
+/// Identifies one proposal, so that a retry after a lost response is recognised.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct ProposalId {
     /// The proposing conductor.
     pub conductor: ConductorId,
-    /// Which start of it.
+    /// The start count of that conductor's process.
     pub starts: StartCount,
-    /// Its count.
+    /// A sequence number that counts up from each process start.
     pub seq: u64,
 }
 
 /// One log entry's content.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Proposal {
-    /// For recognising retries.
+    /// Used to recognise retries.
     pub id: ProposalId,
-    /// When it was proposed, by the proposer's wall clock: the label of everything it changes.
+    /// The proposer's wall-clock time; the timestamp of everything that the proposal changes.
     pub at: WallMs,
-    /// What to change.
+    /// The change to apply.
     pub command: Command,
 }
 
@@ -68,55 +69,60 @@ impl fmt::Display for Proposal {
 /// A change of the replicated state.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Command {
-    /// A conductor begins a life.
+    /// Starts a session of a conductor.
     ConductorUp(ConductorUp),
-    /// A conductor hands its nodes over and takes none, until its life ends: it is about to stop.
+    /// A conductor is shutting down: it hands its nodes over and takes no new ones until its
+    /// session ends.
     ConductorDraining(Session),
-    /// A conductor's life ended: it said so, or its session expired.
+    /// Ends a conductor's session, at its own request or because the session expired.
     ConductorDown(Session),
-    /// A conductor's record goes for good.
+    /// Deletes a conductor's record permanently.
     ConductorRemove(ConductorId),
-    /// A new node, complete with its defaults.
+    /// Creates a node. The defaults are already filled in.
     NodeCreate(Box<NodeRecord>),
-    /// A user's edit. All of it, or nothing.
+    /// A user's edit of a node, applied atomically.
     NodeEdit(EditNode),
     /// A user's deletion.
     NodeDelete(DeleteNode),
-    /// What the owner of a node did, found or is about to do. All of it, or nothing.
+    /// Changes made by the owner of a node, applied atomically.
     NodeAct(ActOnNode),
-    /// The compute service took events, or will never take them.
+    /// Nova accepted these power events, or rejected them permanently.
     EventsDone(Vec<EventDone>),
     /// An administrator takes the lock away from its holder.
     LockBreak(BreakLock),
-    /// An object that is no node is made, changed or deleted.
+    /// Creates, changes or deletes an object other than a node.
     Object(ObjectCommand),
-    /// An operator takes a conductor out of service, or puts it back. It holds for the host name, so for every later life
-    /// and for a successor whose disk was lost.
+    /// An operator takes a conductor out of service, or puts it back. The order applies to the host
+    /// name, and thus to all later sessions and to a replacement after a lost disk.
     DrainOrder(DrainOrder),
-    /// A conductor makes the events of its nodes its own, before it sends what another one may have sent.
+    /// A conductor becomes the sender of its nodes' events, before it sends events that another
+    /// conductor may have sent already.
     EventsClaim(ClaimEvents),
     /// An operator decides about dead letters.
     DeadLetters(DecideDeadLetters),
-    /// A conductor hands events over to those that own their nodes now. It has nothing about them on its way.
+    /// A conductor hands events over to the current owners of their nodes. It has no requests for
+    /// them in flight.
     EventsRelease(ReleaseEvents),
-    /// Every member has this feature level: what belongs to it may be used from now on.
+    /// All members support this feature level, so its features may be used from now on.
     RaiseLevel(u32),
-    /// A new node for a machine that nobody has enrolled. Refused if another node has one of its ports.
+    /// A new node for a machine that nobody has enrolled. Refused if another node has one of its
+    /// ports.
     NodeDiscover(Box<DiscoveredNode>),
-    /// What the collectors of the agent have found in the machine of this node. Ignored unless an inspection waits for it.
+    /// Stores the data of the agent's collectors for this node. Ignored unless an inspection is
+    /// waiting for them.
     #[serde(serialize_with = "Since::<2>::variant")]
     NodeReport((NodeId, Json)),
     /// An operator holds, resumes or drops power corrections.
     #[serde(serialize_with = "Since::<3>::variant")]
     Corrections(CorrectionsCommand),
-    /// Stands for a command of the next version.
+    /// Simulates a command of the next version.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
     NextVersion(Box<str>),
 }
 
 impl Command {
-    /// A word for logs.
+    /// Returns the name of the command, for logs.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -148,28 +154,28 @@ impl Command {
 /// See [`Command::ConductorUp`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConductorUp {
-    /// Who, in which life.
+    /// The conductor and its new incarnation.
     pub session: Session,
     /// Host name; unique in the cluster, shown as `reservation` and in `/v1/conductors`.
     pub host: Box<str>,
     /// The one group it serves, lower case.
     pub group: Box<str>,
-    /// Where it stands.
+    /// The rack of the conductor.
     pub rack: Box<str>,
     /// Enabled hardware types.
     pub drivers: Vec<Box<str>>,
     /// The version of baton that it runs.
     pub version: Box<str>,
-    /// Where its page for operators listens, as a URL.
+    /// The URL of its dashboard.
     pub page: Box<str>,
 }
 
 /// See [`Command::DrainOrder`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DrainOrder {
-    /// The conductor.
+    /// The host name of the conductor.
     pub host: Box<str>,
-    /// Out of service, or back.
+    /// `true` takes the conductor out of service; `false` puts it back.
     pub drained: bool,
 }
 
@@ -178,16 +184,16 @@ pub struct DrainOrder {
 pub struct DiscoveredNode {
     /// The node, complete with its defaults.
     pub node: NodeRecord,
-    /// What its machine is made of, as the API shows it.
+    /// The hardware inventory, as the API shows it.
     pub inventory: Json,
     /// Its network cards.
     pub ports: Vec<FoundPort>,
-    /// What hooks and rules change of their ports.
+    /// The changes that hooks and inspection rules make to those ports.
     #[serde(with = "Since::<2>")]
     pub port_edits: Vec<PortEdit>,
 }
 
-/// What an inspection changes of a port of its node.
+/// A change that an inspection makes to a port of its node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PortEdit {
     /// The address of the port.
@@ -201,7 +207,7 @@ pub struct PortEdit {
 pub struct EditNode {
     /// The node.
     pub node: NodeId,
-    /// Refuse if the record has moved on since the editor read it.
+    /// The revision that the editor read. The edit is refused if the record has changed since.
     pub expect: Option<Revision>,
     /// The edits, in order.
     pub edits: Vec<NodeEdit>,
@@ -211,8 +217,8 @@ impl EditNode {
     /// Whether the edits have to wait for the lock of their node, in a cluster of this level.
     #[must_use]
     pub fn needs_lock(&self, node: &NodeRecord, level: u32) -> bool {
-        // In maintenance, an operator can always take a node away from its instance (Ironic `api/controllers/v1/node.py`, `patch`).
-        // Work that waits for the machine does not keep him from it.
+        // In maintenance, an operator can always remove the instance from a node (Ironic
+        // `api/controllers/v1/node.py`, `patch`), even during work that waits for the machine.
         let is_waiting = level >= 2 && node.maintenance && node.provision_state.is_waiting();
         let mut edits = self.edits.iter();
         edits.any(|edit| {
@@ -226,17 +232,17 @@ impl EditNode {
 pub struct DeleteNode {
     /// The node.
     pub node: NodeId,
-    /// `[conductor]allow_deleting_available_nodes` of the conductor that was asked.
+    /// `[conductor]allow_deleting_available_nodes` of the conductor that received the request.
     pub available_too: bool,
 }
 
-/// Proof that an owner's proposal is not late: `apply` refuses it when the conductor no longer owns the node in this
-/// life, or when the node's tenure has moved on.
+/// The fencing token of an owner's proposal. `apply` refuses the proposal if the session no longer
+/// owns the node, or if the node's epoch has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Fence {
-    /// Who claims to own the node.
+    /// The session that claims to own the node.
     pub session: Session,
-    /// The tenure that it saw.
+    /// The epoch that the proposer saw.
     pub epoch: Epoch,
 }
 
@@ -245,15 +251,16 @@ pub struct Fence {
 pub struct ActOnNode {
     /// The node.
     pub node: NodeId,
-    /// Who acts.
+    /// The proposer's session and the epoch that it saw.
     pub fence: Fence,
-    /// Refuse if the record has moved on since the decision. `None` where the change holds whatever else was edited.
+    /// The revision that the decision was based on; the changes are refused if the record has
+    /// changed since. `None` if they are valid regardless of other edits.
     pub expect: Option<Revision>,
     /// The changes, in order.
     pub changes: Vec<NodeChange>,
 }
 
-/// One thing that the owner changes.
+/// One change that the owner makes to a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum NodeChange {
     /// Take the lock. Its `id`, `epoch` and `holder` are filled in by `apply`.
@@ -262,17 +269,17 @@ pub enum NodeChange {
     CloseIntent(IntentId),
     /// Set or clear `target_power_state`.
     TargetPower(Option<PowerState>),
-    /// Record the power state. When it differs from the recorded one, a node with an instance gets a compute event in
-    /// this very entry if `notify`.
+    /// Record the power state. If it differs from the recorded one and `notify` is set, the same
+    /// log entry creates a power event for the node's instance.
     Power {
-        /// The state; `None` when the BMC cannot tell.
+        /// The state; `None` if it is unknown.
         state: Option<PowerState>,
-        /// Why it is what it is now.
+        /// The cause of this state.
         cause: PowerCause,
-        /// Whether the compute service is told (`[nova]send_power_notifications`).
+        /// Whether Nova is notified (`[nova]send_power_notifications`).
         notify: bool,
     },
-    /// Move the provision state by the table.
+    /// Change the provision state according to the transition table.
     Provision {
         /// The verb or event.
         verb: Verb,
@@ -281,46 +288,51 @@ pub enum NodeChange {
     },
     /// Set or clear `last_error`.
     LastError(Option<Box<str>>),
-    /// Automatic maintenance with its fault. A node already in maintenance keeps its reason and gets no fault.
+    /// Automatic maintenance with its fault. A node already in maintenance keeps its reason and
+    /// gets no fault.
     EnterMaintenance {
         /// The fault.
         fault: Fault,
         /// The reason.
         reason: Box<str>,
     },
-    /// Leave automatic maintenance, if `fault` is still the one set.
+    /// Leave automatic maintenance, if the node still has this fault.
     LeaveMaintenance(Fault),
     /// Replace `driver_internal_info`.
     InternalInfo(Json),
-    /// Set a field that users may set too. An edit that is against the rules is left out, and `last_error` tells why.
+    /// Set a field that users may set too. An invalid edit is skipped, and `last_error` gets the
+    /// reason.
     Edit(NodeEdit),
     /// Replace `raid_config`.
     RaidConfig(Json),
     /// Clear what belongs to the instance, after a tear-down.
     ForgetInstance,
-    /// Become the holder of the intent that a former owner left open. Raises the epoch, so that nothing that the former
-    /// holder has under way is valid any more, and notes the session that its write may still use.
+    /// Take over the intent that a previous owner left open. Increases the epoch, which invalidates
+    /// the previous holder's pending calls, and records the BMC session that its write may still
+    /// use.
     ClaimIntent(IntentId),
-    /// Announce the next BMC write of the intent that the proposer holds. Refused while a former holder's session is not
-    /// known to have ended.
+    /// Announce the next BMC write of the intent that the proposer holds. Refused until a previous
+    /// holder's BMC session is known to have ended.
     AnnounceWrite {
         /// The intent.
         intent: IntentId,
         /// The write.
         write: BmcWrite,
     },
-    /// The BMC took the announced write of this intent.
+    /// The BMC accepted the announced write of this intent.
     WriteAccepted(IntentId),
-    /// The session that a former holder's write might have used has ended, or can do no harm any more.
+    /// The BMC session that a previous holder's write might have used has ended, or can do no harm
+    /// any more.
     Fenced,
-    /// These changes are what an API request asked for; asked again, it is answered from memory.
+    /// Record the API request that caused these changes, so that a retry of it is not executed
+    /// again.
     Asked {
         /// The request.
         id: RequestId,
-        /// Nobody repeats the ones before it any more: they are forgotten.
+        /// Whether the ids of earlier requests are dropped, because nobody retries them any more.
         alone: bool,
     },
-    /// The running step of a flow; empty: none.
+    /// Set the running step of a flow; an empty object means none.
     Step {
         /// Which of `clean_step`, `deploy_step` and `service_step`.
         flow: Flow,
@@ -329,36 +341,38 @@ pub enum NodeChange {
     },
     /// Replace `instance_info`.
     InstanceInfo(Json),
-    /// Refuse everything when this many nodes are at this kind of work already.
+    /// Refuse the whole command if `max` nodes are already doing this kind of work.
     CheckLimit {
-        /// What is limited.
+        /// The kind of work that is limited.
         work: LimitedWork,
-        /// The most.
+        /// The maximum number of nodes.
         max: u32,
     },
-    /// The BMC refused the login, or lets us in again.
+    /// Record that the BMC refused the login, or with `None` that it accepts logins again.
     LoginRefused(Option<Box<RefusedLogin>>),
-    /// Record how the machine boots, as far as its BMC tells.
+    /// Record the boot mode and secure boot state, as far as the BMC reports them.
     Boots {
         /// `boot_mode`
         mode: Option<BootMode>,
         /// `secure_boot`
         secure: Option<bool>,
     },
-    /// Keep what the BMC told of the machine's firmware.
+    /// Store data collected from the machine, such as BIOS settings or firmware versions.
     Findings {
         /// [`Kind::Bios`], [`Kind::Firmware`], [`Kind::Inventory`] or [`Kind::Report`].
         kind: Kind,
-        /// Everything, by name.
+        /// The complete data, keyed by name.
         body: Json,
     },
-    /// Make a port for each of these that no port has yet, and note the switch of those that have none.
+    /// Create a port for each MAC address that has none, and store `local_link_connection` where it
+    /// is missing.
     Ports(Vec<FoundPort>),
-    /// What was done and seen during the work that ends here, for the node's history.
+    /// A summary of the work that ends with this command, for the node's history.
     Summary(Box<str>),
     /// Clear what belongs to the ramdisk that the machine has booted.
     ForgetRamdisk,
-    /// Changes nothing. It has steps with jobs of the BMC refused while a conductor could not take them over.
+    /// Changes nothing. Its feature level makes the cluster refuse steps with BMC jobs while some
+    /// conductor is too old to take them over.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     UsesJobs,
     /// Record a critical entry of the event log, or that it needs no more attention.
@@ -370,7 +384,7 @@ pub enum NodeChange {
     /// The BIOS settings have this registry. Its body may be left out if it is stored already.
     #[serde(serialize_with = "Since::<2>::variant")]
     BiosRegistry(BiosRegistry),
-    /// Replace what interrupted work has left to do.
+    /// Replace the clean-up that remains after interrupted work.
     #[serde(serialize_with = "Since::<3>::variant")]
     Unfinished(Unfinished),
     /// Queue a correction of the power state, unless the cluster holds it.
@@ -394,31 +408,32 @@ pub enum NodeChange {
 }
 
 impl Unfinished {
-    /// The change that stores this value; `None` if the node has it, or the cluster cannot store it.
+    /// Returns the change that stores this value; `None` if the node has it already, or the feature
+    /// level is too low.
     pub(crate) fn change(self, node: &NodeRecord, level: u32) -> Option<NodeChange> {
         let is_stored = level >= unfinished::LEVEL && self != node.unfinished;
         is_stored.then_some(NodeChange::Unfinished(self))
     }
 }
 
-/// A move of the provision state to its default target.
+/// Returns the change that applies `verb` with the default target state.
 pub(crate) const fn by(verb: Verb) -> NodeChange {
     NodeChange::Provision { verb, target: None }
 }
 
-/// Work of which only so much may go on at once in the whole cluster (Ironic's `ConcurrentActionLimit`).
+/// Work with a cluster-wide concurrency limit (Ironic's `ConcurrentActionLimit`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum LimitedWork {
     /// Deploying and rebuilding; counts nodes that deploy.
     Provisioning,
     /// Tearing down; counts nodes that are torn down or cleaned.
     Unprovisioning,
-    /// Cleaning; counts the same.
+    /// Cleaning; counts the same nodes as `Unprovisioning`.
     Cleaning,
 }
 
 impl LimitedWork {
-    /// The word of the refusal.
+    /// Returns the name used in the error message.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -449,25 +464,27 @@ pub struct EventDone {
     pub instance: Uuid,
     /// The event's number; a newer event of the instance stays.
     pub seq: u64,
-    /// What became of it.
+    /// The outcome of the delivery.
     pub outcome: EventOutcome,
     /// An older request about the instance may still reach the compute service.
     pub in_doubt: bool,
 }
 
-/// What became of an event that needs no more sending.
+/// The final outcome of delivering a power event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum EventOutcome {
-    /// The compute service was told.
+    /// Nova was notified.
     Told(Told),
-    /// It will never take the event; its last code. A dead letter, if the instance is still on the node.
+    /// Nova rejected the event permanently, with this status code. The event becomes a dead letter
+    /// if the instance is still on the node.
     Rejected(u16),
 }
 
 /// See [`Command::EventsClaim`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClaimEvents {
-    /// Who claims. Events of nodes that it does not own, or that are not waiting, are left alone.
+    /// The claiming session. Events that are not waiting, or whose nodes it does not own, are
+    /// ignored.
     pub session: Session,
     /// The instances.
     pub instances: Vec<Uuid>,
@@ -476,7 +493,8 @@ pub struct ClaimEvents {
 /// See [`Command::EventsRelease`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReleaseEvents {
-    /// Who hands over. Events that name another sender are left alone, and so are those of nodes that it owns.
+    /// The releasing session. Events with another sender, or whose nodes it still owns, are
+    /// ignored.
     pub session: Session,
     /// The instances, each with its event's number; a newer event is left alone.
     pub events: Vec<(Uuid, u64)>,
@@ -496,7 +514,7 @@ pub struct DecideDeadLetters {
 pub enum Decision {
     /// Send it again, as a new event.
     Resend,
-    /// Forget it.
+    /// Delete it.
     Drop,
 }
 
@@ -510,13 +528,14 @@ pub struct BreakLock {
     /// Kept in `last_error`.
     pub reason: Box<str>,
     /// The changes that end the work, and the revision for which the proposer has decided them; see
-    /// [`break_lock`](crate::node::early_end::break_lock). Without them, `apply` fails a working state.
+    /// [`break_lock`](crate::node::early_end::break_lock). Without them, `apply` fails a working
+    /// state.
     #[serde(default, with = "Since::<3>")]
     pub outcome: Option<(Revision, Vec<NodeChange>)>,
 }
 
 impl BreakLock {
-    /// The text for `last_error`, where `host` has held the lock for this work.
+    /// Returns the text for `last_error`. `host` is the conductor that held the lock for `work`.
     pub(crate) fn error(&self, host: &str, work: &IntentKind) -> String {
         let (purpose, reason) = (work.purpose(), &self.reason);
         format!("An administrator broke the lock of {host} ({purpose}): {reason}")
@@ -528,11 +547,11 @@ impl BreakLock {
 pub enum Reply {
     /// Applied. The record's new revision, where one record was changed.
     Done {
-        /// The entry that did it.
+        /// The index of the log entry.
         index: LogIndex,
         /// The node's new revision.
         revision: Revision,
-        /// The node's tenure.
+        /// The node's epoch.
         epoch: Epoch,
     },
     /// Not applied; nothing was changed.
@@ -542,14 +561,14 @@ pub enum Reply {
 /// Why a command changed nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The record has moved on; read again and decide again.
+    /// The record has changed since it was read; read it and decide again.
     Moved {
         /// The revision it has now.
         revision: Revision,
     },
-    /// The proposer does not own the node, or not in this life or tenure.
+    /// The proposer does not own the node, or its session or epoch is outdated.
     Fenced {
-        /// The tenure now.
+        /// The node's current epoch.
         epoch: Epoch,
     },
     /// Another intent holds the lock.
@@ -559,10 +578,11 @@ pub enum Refusal {
     },
     /// No such node.
     NoSuchNode,
-    /// The conductor's life is over: a younger incarnation or a `ConductorDown` has been applied.
+    /// The conductor's session has ended: a newer incarnation or a `ConductorDown` has been
+    /// applied.
     SessionOver,
-    /// Another conductor, alive, has this host name.
+    /// Another live conductor has this host name.
     HostTaken,
-    /// A rule of the API, with its status and text.
+    /// The command violates a rule of the API; contains the HTTP status and message.
     Rule(Refused),
 }

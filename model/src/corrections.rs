@@ -1,22 +1,23 @@
 //! The cluster's brake on power corrections, and the operator's hold.
 //!
-//! A correction switches a machine back to its recorded power state. Each one is decided by `apply`,
-//! which sees those of all conductors in one order.
+//! A correction switches a machine back to its recorded power state. Each one is decided by
+//! `apply`, which sees those of all conductors in one order.
 
 use crate::ids::{NodeId, WallMs};
 use crate::node::power::PowerState;
 use serde::{Deserialize, Serialize};
 
-/// The feature level that adds all of this. Below it, each machine is corrected alone and at once.
+/// The feature level that adds the brake and the hold. Below it, each machine is corrected
+/// independently and at once.
 pub const LEVEL: u32 = 3;
 
 /// Most nodes in one [`CorrectionsCommand`]: applying it takes about a millisecond.
 pub const NODES_MAX: usize = 256;
 
-/// The highest [`Limit::max`], and the corrections that are remembered: 24 KiB in one record.
+/// The highest [`Limit::max`], and the number of corrections that are stored: 24 KiB in one record.
 pub const RECENT_MAX: usize = 1000;
 
-/// What the cluster remembers of corrections.
+/// The replicated state of power corrections.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Corrections {
     /// The operator's last hold, which may have expired; see [`Self::hold_at`].
@@ -28,22 +29,22 @@ pub struct Corrections {
 /// An operator's order to correct nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Hold {
-    /// Why, in the operator's words.
+    /// The reason that the operator gave.
     pub reason: Box<str>,
-    /// Since when.
+    /// When the hold began.
     pub since: WallMs,
     /// When it ends by itself.
     pub until: Option<WallMs>,
-    /// Its place in the log. It stops the corrections that were queued before.
+    /// The log serial of the hold. It stops the corrections that were queued earlier.
     pub serial: u64,
 }
 
 /// How many machines are corrected before the brake engages.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Limit {
-    /// This many.
+    /// The maximum number of corrections within the window.
     pub max: u32,
-    /// Within this time.
+    /// The length of the sliding window.
     pub window_ms: u64,
 }
 
@@ -68,7 +69,7 @@ pub struct Correction {
 pub enum CorrectionsCommand {
     /// Correct nothing from now on.
     Hold {
-        /// Why.
+        /// The reason that the operator gave.
         reason: Box<str>,
         /// When the hold ends by itself.
         until: Option<WallMs>,
@@ -97,8 +98,8 @@ impl Corrections {
         self.recent.iter().filter(counts).count() < limit.max as usize
     }
 
-    /// Entries leave by number and not by age, so a conductor with a wrong clock cannot erase those
-    /// of the others.
+    /// Records a correction. Old entries are dropped by count and not by age, so a conductor with a
+    /// wrong clock cannot erase the entries of the others.
     pub(crate) fn count(&mut self, node: NodeId, at: WallMs) {
         self.recent.retain(|(other, _)| *other != node);
         self.recent.push((node, at));

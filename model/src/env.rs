@@ -1,4 +1,5 @@
-//! Time and chance, as ports. The composition root hands out the real ones, a simulation its own.
+//! Time and randomness as ports. The program injects the real implementations, and a simulation its
+//! own.
 
 use crate::ids::WallMs;
 use std::fmt;
@@ -6,7 +7,8 @@ use std::ops::{Add, Sub};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A monotonic instant: milliseconds since some fixed moment of this process. Only differences mean anything.
+/// A monotonic instant: milliseconds since some fixed moment of this process. Only differences mean
+/// anything.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Mono(pub u64);
 
@@ -44,31 +46,31 @@ impl fmt::Debug for Mono {
     }
 }
 
-/// The two clocks: one that decides, one that labels.
+/// A monotonic clock for decisions, and a wall clock for timestamps.
 pub trait Clock: Send + Sync {
     /// The monotonic clock. It never goes back and is unaffected by changes of the wall clock.
     fn now(&self) -> Mono;
-    /// The wall clock, for labels in records only.
+    /// The wall clock, only for timestamps in records.
     fn wall(&self) -> WallMs;
 }
 
-/// A source of chance, seeded where it is made.
+/// A source of random numbers, seeded by its creator.
 pub trait Entropy: Send + Sync {
     /// The next 64 random bits.
     fn next_u64(&self) -> u64;
 }
 
-/// The environment that an actor or task is handed.
+/// The clock and random source that an actor or task uses.
 #[derive(Clone)]
 pub struct Env {
-    /// Time.
+    /// The source of time.
     pub clock: Arc<dyn Clock>,
-    /// Chance.
+    /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
 }
 
 impl Env {
-    /// A uniformly drawn duration in `[0, span)`; zero for a zero span.
+    /// Returns a uniformly random duration in `[0, span)`; zero for a zero span.
     #[must_use]
     pub fn draw(&self, span: Duration) -> Duration {
         let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX);

@@ -1,7 +1,9 @@
-//! How fresh what is known of each owned machine's power is: the promise that power sync makes, kept without asking.
+//! Tracks how recently the power state of each owned machine was confirmed, to show whether power
+//! sync keeps up.
 //!
-//! Each node actor notes here when its BMC confirmed the state last; a report looks at all of them once. Only nodes that power sync
-//! reads count: one in manual maintenance or in `enroll` is not late.
+//! Each node actor records here when its BMC last confirmed the state, and a report scans all
+//! entries once. Only nodes that power sync reads count: a node in manual maintenance or in
+//! `enroll` is never stale.
 
 use crate::env::Mono;
 use crate::ids::NodeId;
@@ -10,20 +12,21 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Ages up to this many seconds are told by the second; five times the usual interval.
+/// Ages up to this many seconds have a resolution of one second; five times the usual interval.
 const BY_SECOND: u64 = 600;
-/// Older ones by the minute, up to a day; what is older than a day is a day old.
+/// Greater ages have a resolution of one minute, and are capped at this value (one day).
 const AGE_MAX_S: u64 = 86_400;
 
-/// Whether somebody reads a node's power state, and why not regularly.
+/// Which mechanism reads a node's power state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Watch {
-    /// Nobody: manual maintenance, a state that power sync leaves alone, or power sync is off.
+    /// None: the node is in manual maintenance or in a state that power sync skips, or power sync
+    /// is off.
     #[default]
     Nobody,
     /// Power sync.
     Sync,
-    /// Fault recovery; the node is in fault already, so it is no news that it is stale.
+    /// Fault recovery. The node has a fault already, so it is not counted as stale.
     Recovery,
 }
 
@@ -40,13 +43,13 @@ struct Entry {
 pub struct Freshness(BTreeMap<NodeId, Entry>);
 
 impl Freshness {
-    /// Nothing is owned.
+    /// Creates a tracker without nodes.
     #[must_use]
     pub const fn new() -> Self {
         Self(BTreeMap::new())
     }
 
-    /// What is known of an owned node now.
+    /// Updates the entry of an owned node.
     pub fn note(&mut self, now: Mono, node: NodeId, watch: Watch, confirmed: Option<Mono>) {
         let goes_on = |old: &&Entry| {
             let is_withdrawn = old.confirmed.is_some() && confirmed.is_none();
@@ -61,12 +64,13 @@ impl Freshness {
         self.0.insert(node, entry);
     }
 
-    /// The node is owned no more.
+    /// Removes a node that this conductor no longer owns.
     pub fn leave(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 
-    /// How it stands now: the `worst` stalest nodes, and how many are staler than `stale_after`.
+    /// Returns a report with the `worst` stalest nodes and the number of nodes staler than
+    /// `stale_after`.
     #[must_use]
     pub fn report(&self, now: Mono, worst: usize, stale_after: Duration) -> FreshnessReport {
         let mut report = FreshnessReport::default();
@@ -77,7 +81,8 @@ impl Freshness {
                 Watch::Sync => {
                     let age = now.since(entry.confirmed.unwrap_or(entry.since));
                     let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-                    // Nobody reads a machine while its deployment waits for it: power sync is late only by its own time.
+                    // A machine is not read while its deployment waits for it, so only the time
+                    // under power sync counts.
                     let late = age.min(now.since(entry.since));
                     report.stale += u64::from(late > stale_after);
                     if entry.confirmed.is_some() {
@@ -115,7 +120,7 @@ impl Ages {
         *self.0.entry(age).or_default() += count;
     }
 
-    /// Takes in another conductor's.
+    /// Adds the counts of another conductor.
     pub fn merge(&mut self, other: &Self) {
         for (age, count) in &other.0 {
             *self.0.entry(*age).or_default() += count;
@@ -128,13 +133,14 @@ impl Ages {
         self.0.values().sum()
     }
 
-    /// How many are at most this old.
+    /// Returns the number of nodes whose age is at most `age_s`.
     #[must_use]
     pub fn within(&self, age_s: u64) -> u64 {
         self.0.range(..=age_s).map(|(_, count)| count).sum()
     }
 
-    /// The age in seconds that `permille` thousandths do not exceed.
+    /// Returns the quantile: the age in seconds that `permille` thousandths of the nodes do not
+    /// exceed.
     #[must_use]
     pub fn at(&self, permille: u64) -> Option<u64> {
         let rank = self
@@ -149,12 +155,12 @@ impl Ages {
     }
 }
 
-/// What one conductor knows of the freshness of its nodes at one moment.
+/// A snapshot of the freshness of one conductor's nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct FreshnessReport {
     /// Ages of the last confirmed reads of nodes that power sync reads.
     pub ages: Ages,
-    /// The greatest of them, exactly.
+    /// The greatest of these ages, not rounded.
     pub oldest_ms: Option<u64>,
     /// Nodes that power sync reads and that this owner has never confirmed.
     pub unconfirmed: u64,
@@ -162,10 +168,10 @@ pub struct FreshnessReport {
     pub recovering: u64,
     /// Nodes that nobody reads.
     pub unwatched: u64,
-    /// Nodes that power sync has read for longer than the threshold, and whose last confirmation, or the wait for the first one, is
-    /// older than that.
+    /// Nodes that power sync has read for longer than the threshold, and whose last confirmation,
+    /// or the wait for the first one, is older than that.
     pub stale: u64,
-    /// The stalest, those never confirmed before all others.
+    /// The stalest nodes; those that were never confirmed come first.
     pub worst: Vec<StaleNode>,
 }
 
@@ -174,7 +180,7 @@ pub struct FreshnessReport {
 pub struct StaleNode {
     /// The node.
     pub node: NodeId,
-    /// Milliseconds since its last confirmation, or since the first one is waited for.
+    /// Milliseconds since the last confirmation, or since the wait for the first one began.
     pub age_ms: u64,
     /// Whether it was ever confirmed by this owner.
     pub confirmed: bool,
@@ -240,7 +246,8 @@ mod tests {
             (report.stale, report.unwatched, report.worst.len()),
             (0, 1, 0)
         );
-        // Watched again, its state is old, and power sync has the usual time to read it.
+        // When the node is watched again, its state is old, but power sync gets the usual time to
+        // read it.
         all.note(at(9000), one, Watch::Sync, Some(at(0)));
         all.note(at(9100), one, Watch::Sync, Some(at(0)));
         let report = all.report(at(9300), 9, AFTER);
@@ -270,7 +277,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever happens in whatever order, the sums are those of counting anew.
+        /// After any sequence of events, the report equals a recount of the entries.
         #[test]
         fn the_counts_are_those_of_the_entries(events in proptest::collection::vec((0..6usize, 0..4u8, 0..50u64), 1..200)) {
             let mut all = Freshness::new();

@@ -1,9 +1,10 @@
-//! Hardware types and their interfaces: what a driver name stands for, which interfaces a node gets, what each of them
-//! needs in `driver_info`, and how a node's BMC is reached.
+//! Hardware types and their interfaces: what a driver name stands for, which interfaces a node
+//! gets, what each of them needs in `driver_info`, and how a node's BMC is reached.
 //!
-//! Pure tables and functions over them. The order inside a table is Ironic's order of preference (its `drivers/*.py`):
-//! the first entry that is enabled is the default. Nothing here contacts a BMC. A node whose interface is not enabled
-//! (any more) is still shown, edited and synced: only what needs the interface refuses.
+//! Pure tables and functions over them. The order inside a table is Ironic's order of preference
+//! (its `drivers/*.py`): the first entry that is enabled is the default. Nothing here contacts a
+//! BMC. A node whose interface is not enabled (any more) is still shown, edited and synced: only
+//! what needs the interface refuses.
 
 pub mod fake;
 mod power_driver;
@@ -61,7 +62,7 @@ impl Slot {
         Self::Vendor,
     ];
 
-    /// Ironic's word.
+    /// Returns Ironic's name of the slot.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -90,7 +91,7 @@ impl Slot {
         }
     }
 
-    /// The interface that this name stands for.
+    /// Returns the interface in this slot, with aliases resolved.
     const fn implementation(self, interfaces: &Interfaces) -> &str {
         match self {
             Self::Bios => &interfaces.bios,
@@ -109,7 +110,8 @@ impl Slot {
         }
     }
 
-    /// Puts an interface into this slot. The field gets what an alias stands for, so no other code has to know aliases.
+    /// Sets the interface of this slot. An alias is resolved first, so that no other code has to
+    /// handle aliases.
     pub fn set(self, interfaces: &mut Interfaces, name: Box<str>) {
         let slot = match self {
             Self::Bios => &mut interfaces.bios,
@@ -135,14 +137,16 @@ impl Slot {
     }
 }
 
-/// What `[DEFAULT]enabled_hardware_types`, `enabled_*_interfaces` and `default_*_interface` say.
+/// The values of `[DEFAULT]enabled_hardware_types`, `enabled_*_interfaces` and
+/// `default_*_interface`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Enabled {
     /// Enabled hardware types.
     pub types: Vec<Box<str>>,
-    /// Enabled interfaces per slot. A slot that is absent enables the first supported interface of each enabled type.
+    /// Enabled interfaces per slot. A slot that is absent enables the first supported interface of
+    /// each enabled type.
     pub interfaces: BTreeMap<Slot, Vec<Box<str>>>,
-    /// Defaults that go before the computed ones.
+    /// Configured defaults, which take precedence over the computed ones.
     pub defaults: BTreeMap<Slot, Box<str>>,
 }
 
@@ -175,7 +179,8 @@ impl Default for Enabled {
 }
 
 impl Enabled {
-    /// Everything there is, `fake` and `no-*` first: what development clusters and tests run with.
+    /// Enables all types and interfaces, `fake` and `no-*` first. Used by development clusters and
+    /// tests.
     #[must_use]
     pub fn everything() -> Self {
         let mut interfaces = BTreeMap::<Slot, Vec<Box<str>>>::new();
@@ -245,7 +250,7 @@ impl Enabled {
             .flatten()
     }
 
-    /// What is wrong with the lists themselves: for each mistake the option of `[DEFAULT]`, and the text for the operator who wrote it.
+    /// Validates the lists. Returns the `[DEFAULT]` option and a message for each error.
     #[must_use]
     pub fn mistakes(&self) -> Vec<(String, String)> {
         let instead = |general: Option<&str>| match general {
@@ -300,10 +305,11 @@ impl Enabled {
     }
 }
 
-/// The interfaces of a node with this driver: `wanted` where it names one, else the default of the slot.
+/// The interfaces of a node with this driver: `wanted` where it names one, else the default of the
+/// slot.
 ///
-/// # Errors
-/// 400 with Ironic's text: driver not enabled, interface not enabled, interface not supported by the type, no default.
+/// # Errors 400 with Ironic's text: driver not enabled, interface not enabled, interface not
+/// supported by the type, no default.
 pub fn compose(
     driver: &str,
     node: Option<NodeId>,
@@ -361,11 +367,11 @@ fn check(kind: &HardwareType, slot: Slot, name: &str, enabled: &Enabled) -> Resu
     Ok(())
 }
 
-/// Whether the driver and every interface of a node are enabled, so that work may be begun for it. A node for which they
-/// are not is shown, listed, edited and deleted all the same, and read like every other.
+/// Checks that the driver and all interfaces of a node are enabled, which is required to start
+/// work. Other nodes can still be shown, listed, edited, deleted and synced.
 ///
 /// # Errors
-/// 400 with Ironic's text, for the first that is not.
+/// 400 with Ironic's text for the first driver or interface that is not enabled.
 pub fn check_enabled(node: &NodeRecord, enabled: &Enabled) -> Result<(), Refused> {
     let Some(kind) = enabled.hardware_type(&node.driver) else {
         return Err(Refused::new(
@@ -436,8 +442,8 @@ pub fn supported_power_requests(power_interface: &str) -> &'static [PowerRequest
 
 /// How to reach the BMC of a node, by its power interface.
 ///
-/// # Errors
-/// Ironic's text for a `driver_info` that does not fit; a text of ours for a power interface without a BMC.
+/// # Errors Ironic's text for a `driver_info` that does not fit; a text of ours for a power
+/// interface without a BMC.
 pub fn bmc_target(node: &NodeRecord) -> Result<BmcTarget, DriverInfoError> {
     match &*node.interfaces.power {
         "fake" => Ok(BmcTarget::Fake),
@@ -453,7 +459,8 @@ pub fn bmc_target(node: &NodeRecord) -> Result<BmcTarget, DriverInfoError> {
     }
 }
 
-/// The `driver_info` keys of a hardware type with their descriptions: the union over its enabled interfaces.
+/// The `driver_info` keys of a hardware type with their descriptions: the union over its enabled
+/// interfaces.
 #[must_use]
 pub fn properties(kind: &HardwareType, enabled: &Enabled) -> BTreeMap<&'static str, &'static str> {
     let mut all = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Newtypes for every id and counted thing, so that no two of them can be mixed up.
+//! Newtypes for all ids and counters, so that they cannot be mixed up.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -27,7 +27,8 @@ macro_rules! counted {
         pub struct $name(pub u64);
 
         impl $name {
-            /// The next value; saturates, which at one step a nanosecond takes 584 years.
+            /// Returns the next value. Saturates, which takes 584 years at one increment per
+            /// nanosecond.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0.saturating_add(1))
@@ -51,39 +52,42 @@ macro_rules! counted {
 counted! {
     /// A conductor: one process of the cluster, and its Raft participant id.
     ConductorId;
-    /// One session of a conductor; each draws a higher one, so a late packet of an earlier session is told apart.
+    /// Numbers the sessions of a conductor. Each session has a higher one, so a late message of an
+    /// earlier session is recognised.
     Incarnation;
     /// How often a conductor's process has been started, this start included.
     StartCount;
-    /// One tenure over a node. It grows when a different owner first acts and when a lock is broken; it fences every effect.
+    /// The fencing number of a node. It increases when a different owner first acts and when a lock
+    /// is broken.
     Epoch;
-    /// The version of a replicated record; each change of it draws a higher one.
+    /// The version of a replicated record; each change increases it.
     Revision;
-    /// Names one running question or action of one actor, so that a late answer is recognised as late.
+    /// Identifies one pending request or action of an actor, so that a late response is recognised.
     Ticket;
     /// The position of an entry in the Raft log.
     LogIndex;
     /// One open or closed intent of a node (the exclusive lock); unique per node.
     IntentId;
-    /// A wall-clock instant in milliseconds since the Unix epoch. It labels records and never decides anything.
+    /// A wall-clock instant in milliseconds since the Unix epoch, used for timestamps in records.
     WallMs;
 }
 
-/// Where in the log a proposal stands: its entry, and its place among the proposals of that entry.
+/// The position of a proposal in the log: its entry, and its offset among the proposals of that
+/// entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Position {
-    /// The entry.
+    /// The index of the log entry.
     pub index: LogIndex,
-    /// The place in it, from 0, below [`Position::PLACES`].
+    /// The offset in the entry, from 0, below [`Position::PLACES`].
     pub place: u8,
 }
 
 impl Position {
-    /// Proposals that an entry may carry. Places are numbered in what is left of 64 bits beside an index, and a group
-    /// commit of this size already costs each proposal next to nothing.
+    /// Limit of proposals per entry. The offset must fit into 64 bits beside the index, and a group
+    /// commit of this size already makes the cost per proposal negligible.
     pub const PLACES: usize = 1 << u8::BITS;
 
-    /// A number that grows with every proposal of the log and belongs to one of them alone.
+    /// Returns a number that is unique to this proposal and increases along the log.
     #[must_use]
     pub const fn serial(self) -> u64 {
         (self.index.0 << u8::BITS) | self.place as u64
@@ -96,7 +100,8 @@ impl From<LogIndex> for Position {
     }
 }
 
-/// The id of one API request, `req-<uuid>`; replaying a request with the same id does nothing twice.
+/// The id of one API request, `req-<uuid>`; replaying a request with the same id does nothing
+/// twice.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct RequestId(pub Box<str>);
 
@@ -106,11 +111,11 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// One life of one conductor.
+/// One session of a conductor: its id and session number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct Session {
-    /// Who.
+    /// The id of the conductor.
     pub conductor: ConductorId,
-    /// Which life.
+    /// The number of the session.
     pub incarnation: Incarnation,
 }

@@ -1,7 +1,8 @@
 //! [`Json`]: a free-form JSON object kept as text.
 //!
-//! `driver_info`, `properties`, `extra` and their like are stored as they came, compact and canonical (keys sorted),
-//! which costs a tenth of a parsed tree in memory and survives bincode, which cannot carry `serde_json::Value`.
+//! `driver_info`, `properties`, `extra` and their like are stored as they came, compact and
+//! canonical (keys sorted), which costs a tenth of a parsed tree in memory and survives bincode,
+//! which cannot carry `serde_json::Value`.
 
 use crate::level::Since;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
@@ -12,7 +13,8 @@ use std::fmt;
 /// The text of an empty object, shared by all the many empty fields.
 const EMPTY: &str = "{}";
 
-/// A JSON object. `None` inside stands for `{}`, so the many empty fields of a node cost eight bytes each.
+/// A JSON object. `None` inside stands for `{}`, so the many empty fields of a node cost eight
+/// bytes each.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Json(Option<Box<str>>);
 
@@ -30,10 +32,10 @@ impl Json {
         Self(serde_json::to_string(map).ok().map(String::into_boxed_str))
     }
 
-    /// Wraps a text that must be a JSON object.
+    /// Parses a text that must be a JSON object.
     ///
     /// # Errors
-    /// The parser's complaint, if the text is no JSON object.
+    /// The parser's error, if the text is not a JSON object.
     pub fn parse(text: &str) -> Result<Self, serde_json::Error> {
         serde_json::from_str::<Map<String, Value>>(text).map(|map| Self::from_map(&map))
     }
@@ -160,7 +162,7 @@ impl Size {
 /// Parses the response of a server that a tenant may control, such as an agent.
 ///
 /// # Errors
-/// It is no JSON, or has more than [`VALUES_MAX`] values.
+/// The text is not JSON, or has more than [`VALUES_MAX`] values.
 pub fn parse_bounded(text: &[u8]) -> Result<Value, serde_json::Error> {
     if Size::of(text).values > VALUES_MAX {
         let reason = format!("more than {VALUES_MAX} values");
@@ -169,7 +171,8 @@ pub fn parse_bounded(text: &[u8]) -> Result<Value, serde_json::Error> {
     serde_json::from_slice(text)
 }
 
-/// The keys of a valid JSON object, each with the text of its value. A parsed value can take thirty times the memory.
+/// The keys of a valid JSON object, each with the text of its value. A parsed value can take thirty
+/// times the memory.
 pub fn members(mut rest: &str) -> impl Iterator<Item = (String, &str)> {
     fn next<'a, T: DeserializeOwned>(rest: &mut &'a str) -> Option<(T, &'a str)> {
         let text = rest

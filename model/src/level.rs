@@ -1,11 +1,15 @@
-//! Feature levels: how versions of baton share a cluster, and how what they store and send can grow.
+//! Feature levels: how versions of baton share a cluster, and how what they store and send can
+//! grow.
 //!
-//! Whatever one version adds to the log, to stored records, to messages between conductors or to the rules of `apply` belongs to
-//! its level. A conductor tells its peers the [`LEVEL`] of its version; the leader raises the level of the cluster
-//! ([`ClusterState::level`](crate::state::ClusterState::level)) once every member has it, and only then is any of it used. Until
-//! then each conductor can go back to the version before. Afterwards the older version is refused and changes nothing.
+//! Whatever one version adds to the log, to stored records, to messages between conductors or to
+//! the rules of `apply` belongs to its level. A conductor tells its peers the [`LEVEL`] of its
+//! version; the leader raises the level of the cluster
+//! ([`ClusterState::level`](crate::state::ClusterState::level)) once every member has it, and only
+//! then is any of it used. Until then each conductor can go back to the version before. Afterwards
+//! the older version is refused and changes nothing.
 //!
-//! **A new field** is one line in its struct, and **a new variant** one at the end of its enum, with the level that adds it:
+//! **A new field** is one line in its struct, and **a new variant** one at the end of its enum,
+//! with the level that adds it:
 //!
 //! ```ignore
 //! #[serde(with = "Since::<2>")]
@@ -15,12 +19,13 @@
 //! FirmwarePolicy(Option<Box<str>>),
 //! ```
 //!
-//! Every stored or sent value is a frame that names the level of its layout. A frame of an older level does not have the field,
-//! which then has its default. A frame is written for the oldest level that can hold it ([`in_frame`]): as long as nothing new is
-//! used, an older version reads it.
+//! Every stored or sent value is a frame that names the level of its layout. A frame of an older
+//! level does not have the field, which then has its default. A frame is written for the oldest
+//! level that can hold it ([`in_frame`]): as long as nothing new is used, an older version reads
+//! it.
 //!
-//! The feature `next-version` builds a version that is one level ahead, to test upgrades: it adds one command, one kind of
-//! record, one field and one rule.
+//! The feature `next-version` builds a version that is one level ahead, to test upgrades: it adds
+//! one command, one kind of record, one field and one rule.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::cell::Cell;
@@ -28,14 +33,14 @@ use std::cell::Cell;
 /// The level of a new cluster, and of everything that has no [`Since`].
 pub const FIRST: u32 = 1;
 
-/// The highest level that a [`Since`] or a rule of `apply` in these sources names, next versions aside. The first addition after a
-/// release raises it.
+/// The highest level that a [`Since`] or a rule of `apply` uses, not counting the feature
+/// `next-version`. The first addition after a release raises it.
 const OWN: u32 = 3;
 
 /// The level that the feature `next-version` stands for.
 pub const NEXT: u32 = OWN + 1;
 
-/// What this version can do.
+/// The highest feature level that this build supports.
 pub const LEVEL: u32 = if cfg!(feature = "next-version") {
     NEXT
 } else {
@@ -43,13 +48,13 @@ pub const LEVEL: u32 = if cfg!(feature = "next-version") {
 };
 
 thread_local! {
-    /// The level of the frame that this thread reads or writes, and the one that its content needs. serde has no way to hand it
-    /// to the fields.
+    /// The level of the frame that this thread reads or writes, and the level that its content
+    /// needs. serde has no way to pass them to the fields.
     static FRAME: Cell<(u32, u32)> = const { Cell::new((LEVEL, FIRST)) };
 }
 
-/// Reads or writes a frame of `level` with `work`. Beside the outcome it returns the level that the content needs: if it is
-/// higher, `work` left something out.
+/// Reads or writes a frame of `level` with `work`. Also returns the level that the content needs;
+/// if that is higher than `level`, `work` left something out.
 pub fn in_frame<T>(level: u32, work: impl FnOnce() -> T) -> (T, u32) {
     let outer = FRAME.replace((level, FIRST));
     let outcome = work();
@@ -57,8 +62,8 @@ pub fn in_frame<T>(level: u32, work: impl FnOnce() -> T) -> (T, u32) {
     (outcome, needed)
 }
 
-/// Marks what level `N` has added to a struct or an enum; see the module. JSON names its fields, so there they are always
-/// written.
+/// Marks a field or variant that level `N` has added; see the module. JSON has named fields, so
+/// there the field is always written.
 #[derive(Debug)]
 pub struct Since<const N: u32>;
 

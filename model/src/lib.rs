@@ -1,8 +1,8 @@
-//! Every decision of baton, and nothing else: ids, records, transition tables, the node core, replicated
-//! commands and their `apply`, ownership, and the port traits through which the other crates meet.
+//! The decision logic of baton: ids, records, transition tables, the node core, replicated commands
+//! and their `apply`, ownership, and the port traits that connect the other crates.
 //!
-//! Nothing here starts a thread, awaits, logs, opens a file or reads a clock; whatever a decision needs
-//! arrives as an argument. Two replicas that apply the same commands hold the same bytes.
+//! Nothing here starts a thread, awaits, logs, opens a file or reads a clock; all inputs of a
+//! decision are arguments. Two replicas that apply the same commands hold the same bytes.
 
 pub mod apply;
 pub mod authority;

@@ -1,6 +1,8 @@
-//! Which password a call to a BMC uses, and whether the call may be made at all (ADR 41 and 42).
+//! Decides which password a call to a BMC uses, and whether the call may be made at all (ADR 41 and
+//! 42).
 //!
-//! The answers come from the replicated state, so all conductors and all nodes of a BMC share them.
+//! The decisions depend on the replicated state, so all conductors and all nodes of a BMC share
+//! them.
 
 use crate::driver::{BmcTarget, DriverInfoError};
 use crate::hardware::bmc_target;
@@ -14,12 +16,12 @@ use crate::state::ClusterState;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// How long a node waits for another one of its BMC to try a new password. That takes a second, unless
-/// the other one is not read at all.
+/// How long a node waits for another node of its BMC to try a new password. That takes a second,
+/// unless the other node is not read at all.
 const TURN_MAX: Duration = Duration::from_secs(30);
 
-/// The record, with the previous password in `driver_info` if `previous` says so. Only for connections
-/// to the BMC.
+/// Returns the record, with the previous password in `driver_info` if `previous` is set. Only for
+/// connections to the BMC.
 #[must_use]
 pub fn with_password(node: &NodeRecord, previous: bool) -> Cow<'_, NodeRecord> {
     let mut used = Cow::Borrowed(node);
@@ -69,7 +71,7 @@ pub struct Attempt<'a> {
     pub call: &'a Call,
     /// The BMC of the node.
     pub bmc: BmcKey,
-    /// The same with the credentials that the call uses.
+    /// The address of the BMC, with the credentials that the call uses.
     pub target: &'a BmcTarget,
     /// The wall clock.
     pub now: WallMs,
@@ -78,11 +80,11 @@ pub struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Whether the call may be made. At a BMC without refusals or a previous password, this is one
-    /// lookup in an index that is usually empty.
+    /// Checks whether the call may be made. For a BMC without refusals or a previous password, this
+    /// is one lookup in an index that is usually empty.
     ///
     /// # Errors
-    /// What the caller gets in place of a response.
+    /// The error to return to the caller instead of making the call.
     pub fn admit(&self, state: &ClusterState) -> Result<(), ReadError> {
         let nodes: Vec<&NodeRecord> = state.with_logins(self.bmc).map(AsRef::as_ref).collect();
         if nodes.is_empty() {
@@ -91,7 +93,7 @@ impl Attempt<'_> {
         if let Some(error) = nodes.iter().find_map(|other| self.refused_to(other)) {
             return Err(error);
         }
-        // Nothing speaks against the credentials of a node that has no refusal of its own.
+        // The credentials of a node without refusals of its own are presumed valid.
         if self.node.logins.is_none() {
             return Ok(());
         }
@@ -122,8 +124,8 @@ impl Attempt<'_> {
         })
     }
 
-    /// The BMC has refused these credentials to `other`, which may be the node itself, and nobody has
-    /// reported a repair since.
+    /// Returns an error if the BMC has refused these credentials to `other`, which may be the node
+    /// itself, and no repair has been reported since.
     fn refused_to(&self, other: &NodeRecord) -> Option<ReadError> {
         let (refusal, logins) = (other.login_refused.as_ref()?, other.logins.as_ref()?);
         let retry_in = self
@@ -149,8 +151,8 @@ impl Attempt<'_> {
         })
     }
 
-    /// Whether `other` has its turn first. Nodes of one BMC can have different conductors, and would
-    /// else be refused together before any refusal is recorded.
+    /// Whether `other` must try its login first. Nodes of one BMC can have different conductors,
+    /// and would otherwise all be refused before any refusal is recorded.
     fn waits_for(&self, other: &NodeRecord) -> bool {
         let (Some(mine), Some(theirs)) = (self.node.previous_password(), other.previous_password())
         else {

@@ -1,9 +1,9 @@
-//! The language for machines: [`Call`] is everything that can be said to one, [`Answer`] everything that it can answer.
+//! The protocol for machines: [`Call`] has all requests, and [`Answer`] all responses.
 //!
-//! The node core makes a call, and the same value travels through the node actor and the sync pool to the port
-//! ([`Machines`](crate::port::machine::Machines)); the answer travels back the same way. What the parts on the way need to
-//! know of a call (does it change anything, does it need the lease, may it be repeated, how long may it take) are
-//! properties of the call, and stand here.
+//! The node core creates a call, and the same value passes through the node actor and the sync pool
+//! to the port ([`Machines`](crate::port::machine::Machines)); the response returns the same way.
+//! The properties of a call that those parts need (whether it changes anything, needs the lease or
+//! may be repeated, and its time limit) are defined here.
 
 mod agent;
 mod answer;

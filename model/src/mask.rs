@@ -6,7 +6,7 @@ pub use crate::url::MASK;
 use crate::url::replace_urls;
 use serde_json::Value;
 
-/// Who gets a document. Each audience sees less than the one before it.
+/// The recipient of a document. Each audience sees less than the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Audience {
     /// Inspection rules, and the deploy agent in its commands: values of secret keys are masked.
@@ -19,7 +19,8 @@ pub enum Audience {
     Reader,
 }
 
-/// A key whose lower-case name contains one of these is secret. Source: oslo.utils `strutils._SANITIZE_KEYS`.
+/// A key whose lower-case name contains one of these is secret. Source: oslo.utils
+/// `strutils._SANITIZE_KEYS`.
 const SECRET_PARTS: &[&str] = &[
     "admin_pass",
     "adminpass",
@@ -48,7 +49,7 @@ const SECRET_PARTS: &[&str] = &[
 /// Further secret keys, by their whole name.
 const SECRET_KEYS: [&str; 3] = ["ipmi_hex_kg_key", "snmp_auth_key", "snmp_priv_key"];
 
-/// May have a secret in its path.
+/// A key whose URL may have a secret in its path.
 const IMAGE_URL: &str = "image_url";
 
 /// Masks every secret in `value`, at any depth.
@@ -124,7 +125,7 @@ pub fn unmask(new: &mut Value, stored: &Value) {
     }
 }
 
-/// One of these is in every text that [`mask`] could change.
+/// Every text that [`mask`] could change contains one of these substrings.
 const STEMS: &[&[u8]] = &[
     b"pass",
     b"token",
@@ -138,8 +139,8 @@ const STEMS: &[&[u8]] = &[
     b"://",
 ];
 
-/// Whether a JSON text could hold something to mask. False positives cost a parse; there are no false negatives. A
-/// text with an escape may spell a key in another way, so it counts as suspect.
+/// Whether a JSON text could hold something to mask. False positives cost a parse; there are no
+/// false negatives. A text with an escape may spell a key in another way, so it counts as suspect.
 #[must_use]
 pub fn may_hold_secret(text: &str) -> bool {
     let bytes = text.as_bytes();

@@ -1,7 +1,7 @@
-//! Ironic's versioned notifications: which of them a proposal causes.
+//! Derives Ironic's versioned notifications from a proposal.
 //!
-//! They follow from the command and from its record before and after `apply`. Nothing about them is stored, and no other code has to
-//! remember to send one. What they look like on the wire is decided in `baton-api`.
+//! They follow from the command and from its record before and after `apply`. They are not stored,
+//! and no other code has to emit them. `baton-api` defines their wire format.
 
 use crate::apply::{Applied, apply, move_to};
 use crate::command::{Command, NodeChange, Proposal, Reply};
@@ -18,11 +18,11 @@ use std::sync::Arc;
 /// One notification: `baremetal.<subject>.<action>.<status>`.
 #[derive(Clone, Debug)]
 pub struct Notification {
-    /// What it is about.
+    /// The record that changed.
     pub subject: Subject,
-    /// What happened.
+    /// The event.
     pub action: Action,
-    /// How far that is.
+    /// The phase or result of the action.
     pub status: Status,
     /// When the change was proposed.
     pub at: WallMs,
@@ -37,7 +37,7 @@ pub enum Subject {
     Object(Arc<Object>),
 }
 
-/// What happened.
+/// The event that a notification reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
     /// The record was created.
@@ -48,13 +48,13 @@ pub enum Action {
     Delete,
     /// Maintenance was set or cleared.
     MaintenanceSet,
-    /// The machine is switched like this.
+    /// This power request is carried out.
     PowerSet(PowerRequest),
     /// Power sync replaced this recorded state with that of the machine.
     PowerStateCorrected(Option<PowerState>),
     /// The provision state moved.
     ProvisionSet {
-        /// What moved it.
+        /// The verb or event that caused the transition.
         verb: Verb,
         /// The state before.
         from: ProvisionState,
@@ -63,21 +63,21 @@ pub enum Action {
     },
 }
 
-/// How far an action is.
+/// The phase or result of an action.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Status {
     /// It has begun.
     Start,
-    /// What had begun has succeeded.
+    /// An action that had a `Start` has succeeded.
     End,
-    /// It has succeeded, and had no start.
+    /// An action without a `Start` has succeeded.
     Success,
     /// It has failed.
     Error,
 }
 
 impl Action {
-    /// Ironic's word.
+    /// Returns Ironic's name of the action.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -93,7 +93,7 @@ impl Action {
 }
 
 impl Status {
-    /// Ironic's word.
+    /// Returns Ironic's name of the status.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -105,7 +105,8 @@ impl Status {
     }
 }
 
-/// [`apply`], and the notifications of the proposal. One that is refused or repeated has none.
+/// Runs [`apply`] and returns the notifications of the proposal. A refused or repeated proposal has
+/// none.
 pub fn apply_with_notifications(
     state: &mut ClusterState,
     position: impl Into<Position>,
@@ -185,7 +186,7 @@ impl Found {
         match command {
             Command::NodeEdit(edit) => {
                 let action = match edit.edits[..] {
-                    // No payload shows these.
+                    // No notification payload contains these fields.
                     [NodeEdit::Pin(_) | NodeEdit::Rack(_) | NodeEdit::TokenGiven] => return,
                     [NodeEdit::Maintenance { .. }] => Action::MaintenanceSet,
                     _ => Action::Update,
@@ -268,7 +269,8 @@ impl Found {
         }
     }
 
-    /// The status is that of Ironic's `conductor/task_manager.py`.
+    /// Adds the notification of a provision state change, with the status of Ironic's
+    /// `conductor/task_manager.py`.
     fn moved(&mut self, verb: Verb, old: &NodeRecord, new: &Arc<NodeRecord>) {
         let (from, from_target) = (old.provision_state, old.target_provision_state);
         let status = match (is_unstable(from), is_unstable(new.provision_state)) {

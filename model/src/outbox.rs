@@ -1,10 +1,13 @@
-//! The outbox: how the compute service learns of power changes, once, in order, whatever breaks.
+//! The outbox, which delivers power events to Nova reliably and in order.
 //!
-//! [`record`] is what the log keeps. [`Outbox`] is what one conductor does about the events of its own nodes: which leave
-//! when, in which company, and what becomes of them. It holds nothing that a takeover would miss. [`RaceGuard`] keeps the
-//! compute service from undoing what it has not heard of. The invariants: an event ends only after the service took it or
-//! will never take it; no instance ever has two requests on their way, not even after a takeover; what one instance does
-//! never holds up the others for long.
+//! [`record`] is the replicated part. [`Outbox`] is one conductor's sender for the events of its
+//! own nodes: it batches and schedules them and tracks their outcome. It holds no state that a
+//! takeover would need. [`RaceGuard`] keeps Nova from undoing a change that it has not been
+//! notified of.
+//!
+//! Invariants: an event ends only after Nova has accepted it or permanently rejected it; an
+//! instance never has two requests in flight, even after a takeover; one failing instance never
+//! delays the others for long.
 
 mod core;
 mod guard;

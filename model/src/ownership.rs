@@ -1,12 +1,13 @@
-//! Who owns a node: a pure function of replicated data.
+//! Computes the owner of a node, as a pure function of replicated data.
 //!
-//! Rendezvous hashing (Thaler and Ravishankar, 1998) over the conductors that are up and serve the node's group: when a
-//! conductor goes, only its nodes move, evenly to all others; when one comes, it takes only its share. A pin wins while
-//! its conductor is up. A conductor that cannot reach the BMC of a node is its last choice (ADR 40).
+//! It uses rendezvous hashing (Thaler and Ravishankar, 1998) over the conductors that are up and
+//! serve the node's group. When a conductor leaves, only its nodes move, evenly to all others; when
+//! one joins, it takes only its share. A pin wins while its conductor is up. A conductor that
+//! cannot reach the BMC of a node is the last choice (ADR 40).
 //!
-//! Racks need no weights: each conductor has the same share wherever it stands, so a rack's share is that of its
-//! conductors, and when all of them go at once, each of their nodes goes to its next best conductor, evenly spread over those
-//! that are left in the other racks. A share per rack would load the only conductor of a rack with more than the others.
+//! Racks need no weights. Each conductor has the same share, and when a whole rack fails, each of
+//! its nodes goes to its next best conductor, which spreads them evenly over the other racks. An
+//! equal share per rack would overload the only conductor of a rack.
 
 use crate::ids::{ConductorId, Incarnation, NodeId, WallMs};
 use crate::node::record::NodeRecord;
@@ -16,7 +17,7 @@ use std::collections::BTreeMap;
 /// A conductor as the cluster knows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConductorRecord {
-    /// Its present (or last) life.
+    /// Its current or last session number.
     pub incarnation: Incarnation,
     /// Whether it takes part.
     pub status: ConductorStatus,
@@ -24,13 +25,13 @@ pub struct ConductorRecord {
     pub host: Box<str>,
     /// The group it serves.
     pub group: Box<str>,
-    /// Where it stands.
+    /// Its rack.
     pub rack: Box<str>,
     /// Enabled hardware types.
     pub drivers: Vec<Box<str>>,
     /// The version of baton that it runs.
     pub version: Box<str>,
-    /// Where its page for operators listens, as a URL.
+    /// The URL of its dashboard.
     pub page: Box<str>,
     /// First seen.
     pub created_at: WallMs,
@@ -67,7 +68,7 @@ pub fn owner_of(conductors: &Conductors, node: &NodeRecord) -> Option<(Conductor
     best(conductors.iter(), node)
 }
 
-/// Who gets the node if its owner goes.
+/// Returns the conductor that gets the node if its owner leaves.
 #[must_use]
 pub fn heir_of(conductors: &Conductors, node: &NodeRecord) -> Option<ConductorId> {
     let (owner, _) = owner_of(conductors, node)?;
@@ -128,8 +129,9 @@ fn rank(node: &NodeRecord, id: ConductorId, record: &ConductorRecord) -> (bool, 
     (!node.avoids(&record.host), weight(node.id, id), id)
 }
 
-/// The rendezvous weight of a conductor for a node: the finaliser of splitmix64 over uuid and conductor id, which is
-/// full-avalanche (Steele, Lea, Flood: "Fast splittable pseudorandom number generators", 2014).
+/// The rendezvous weight of a conductor for a node: the finaliser of splitmix64 over uuid and
+/// conductor id, which is full-avalanche (Steele, Lea, Flood: "Fast splittable pseudorandom number
+/// generators", 2014).
 #[must_use]
 pub fn weight(node: NodeId, conductor: ConductorId) -> u64 {
     let (high, low) = node.0.as_u64_pair();

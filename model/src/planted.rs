@@ -1,5 +1,5 @@
-//! Bugs that the black box plants to prove that its checks notice them. Only a build with the feature `planted-bugs` has any;
-//! `chaos-tests/README.md` lists them.
+//! Bug injection, with which the black-box tests prove that their checks detect bugs. Only a build
+//! with the feature `planted-bugs` has any; `chaos-tests/README.md` lists them.
 
 /// Whether this bug is planted.
 #[cfg(not(feature = "planted-bugs"))]
@@ -8,7 +8,7 @@ pub const fn planted(_bug: &str) -> bool {
     false
 }
 
-/// Whether this bug is planted: `BATON_PLANT` names the one that is.
+/// Whether this bug is injected, that is, named by `BATON_PLANT`.
 #[cfg(feature = "planted-bugs")]
 #[must_use]
 #[expect(

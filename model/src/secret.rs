@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// Holds a credential. `Debug` prints `***`; there is no `Display` and no serde. Call [`Secret::expose`] only at the
-/// place that puts the value on the wire to its rightful peer.
+/// Holds a credential. `Debug` prints `***`; there is no `Display` and no serde. Call
+/// [`Secret::expose`] only at the place that puts the value on the wire to its rightful peer.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Secret<T>(T);
 
@@ -19,7 +19,7 @@ impl<T> Secret<T> {
     }
 }
 
-/// Compares secrets in a time that does not tell how much of them is right.
+/// Compares two secrets in constant time, which does not reveal how much of them matches.
 #[must_use]
 pub fn is_same(a: &str, b: &str) -> bool {
     let differs = a

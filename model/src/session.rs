@@ -1,10 +1,11 @@
-//! Sessions: who is alive, decided without a wall clock.
+//! Sessions: which conductors are alive, decided without a wall clock.
 //!
-//! A conductor renews its session with the leader, which times it on its own monotonic clock. Expiry is asymmetric: a
-//! conductor that could not renew stops itself at `ttl - margin`, counted from when it *sent* its last good renewal; the
-//! leader declares it dead at `ttl + margin`, counted from when it received it. Between the two nobody acts, so clocks
-//! may run apart by `2 * margin` in one period (at the default, 40 %). A new leader knows no renewals and grants every
-//! session one full period first.
+//! A conductor renews its session with the leader, which times it on its own monotonic clock.
+//! Expiry is asymmetric: a conductor that could not renew stops itself at `ttl - margin`, counted
+//! from when it *sent* its last good renewal; the leader declares it dead at `ttl + margin`,
+//! counted from when it received it. Between the two nobody acts, so the clocks may drift apart by
+//! `2 * margin` in one period (at the default, 40 %). A new leader has seen no renewals and first
+//! grants every session one full period.
 
 use crate::command::Session;
 use crate::env::Mono;
@@ -19,7 +20,7 @@ pub struct SessionPeriods {
 }
 
 impl SessionPeriods {
-    /// A fifth of the period: room for a garbage pause of the scheduler and for clocks that run apart.
+    /// The margin is a fifth of the period, to allow for scheduling pauses and clock drift.
     const MARGIN_PARTS: u32 = 5;
 
     /// The margin on either side.
@@ -45,18 +46,19 @@ impl SessionPeriods {
     }
 }
 
-/// What the leader knows of everybody's renewals. Made anew with each term of leadership.
+/// The leader's record of all renewals. Created anew for each term of leadership.
 #[derive(Clone, Debug)]
 pub struct SessionTracker {
     periods: SessionPeriods,
     renewed: BTreeMap<Session, Mono>,
-    /// Found to be over. The entry that says so may be on its way for long, if there is no quorum, and takes effect
-    /// whatever was renewed meanwhile; so nothing is renewed any more.
+    /// Sessions that have expired. Without a quorum, their `ConductorDown` entry may be pending for
+    /// long, and it takes effect regardless of later renewals, so these sessions are never renewed.
     over: BTreeSet<Session>,
 }
 
 impl SessionTracker {
-    /// The tracker of a new leader: it has seen no renewals, so each session's period begins when it is first seen.
+    /// The tracker of a new leader: it has seen no renewals, so each session's period begins when
+    /// it is first seen.
     #[must_use]
     pub const fn new(periods: SessionPeriods) -> Self {
         Self {
@@ -66,8 +68,8 @@ impl SessionTracker {
         }
     }
 
-    /// Notes a renewal that arrived at `now`, granted or not: who asks is alive, and no grant of it lasts longer than one
-    /// that was sent at `now`. It comes too late for a session that has been found to be over.
+    /// Records a renewal that arrived at `now`, granted or not: the sender is alive, and no grant
+    /// for it lasts longer than one sent at `now`. Ignored for a session that has expired.
     pub fn heard(&mut self, session: Session, now: Mono) {
         if !self.over.contains(&session) {
             let renewed = self.renewed.entry(session).or_insert(now);
@@ -75,22 +77,25 @@ impl SessionTracker {
         }
     }
 
-    /// Whether the renewal that arrived at `arrived`, perhaps before this tracker began, may be granted; if so, the session
-    /// lasts a full period from then. Not if the session has been found to be over.
+    /// Whether the renewal that arrived at `arrived`, perhaps before this tracker began, may be
+    /// granted; if so, the session lasts a full period from then. Not if the session has been found
+    /// to be over.
     #[must_use]
     pub fn grant(&mut self, session: Session, arrived: Mono) -> bool {
         self.heard(session, arrived);
         !self.over.contains(&session)
     }
 
-    /// For `span` until `now` the leader could not listen (it was paused or starved); that time counts against nobody.
+    /// Extends all sessions by `span`, during which the leader was paused or starved and could not
+    /// receive renewals.
     pub fn forgive(&mut self, span: Duration, now: Mono) {
         for renewed in self.renewed.values_mut() {
             *renewed = (*renewed + span).min(now);
         }
     }
 
-    /// Those of `live` whose period is over at `now`, and when the next of the others ends.
+    /// Returns the sessions of `live` that have expired at `now`, and the next expiry time of the
+    /// others.
     #[must_use]
     pub fn expired(
         &mut self,
@@ -188,7 +193,8 @@ mod tests {
 
     #[test]
     fn a_renewal_that_came_before_the_office_and_is_granted_in_it_lasts_a_full_period() {
-        // The leader before last proved something at 4700, and what it then asked of this one arrived at 4990.
+        // The new leader last heard from the previous leader at 4700, and that conductor's renewal
+        // arrived at 4990.
         let mut leader = SessionTracker::new(PERIODS);
         leader.heard(session(1), Mono(4700));
         assert_eq!(leader.expired([session(1)], Mono(5000)).0, Vec::new());

@@ -1,4 +1,4 @@
-//! The replicated state: what every conductor knows.
+//! The replicated state, which is the same on every conductor.
 
 mod power_index;
 
@@ -23,8 +23,8 @@ use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use uuid::Uuid;
 
-/// How many recent replies are kept per conductor for recognising retries. A conductor never has more proposals in
-/// flight than this, so a retry always finds its slot unless it is new.
+/// How many recent replies are kept per conductor for recognising retries. A conductor never has
+/// more proposals in flight than this, so a retry always finds its slot unless it is new.
 pub const RETRY_SLOTS: u64 = 4096;
 
 /// Host names that an operator has taken out of service, and since when.
@@ -39,7 +39,7 @@ pub struct Replied {
     pub reply: Reply,
 }
 
-/// The key of one stored record; also how listeners are told what an entry touched.
+/// The key of one stored record. Listeners get these keys for the records that an entry changed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Change {
     /// A node was created, changed or deleted.
@@ -58,7 +58,7 @@ pub enum Change {
     Level,
     /// The hold on corrections, or the list of recent ones, has changed.
     Corrections,
-    /// Stands for a kind of record of the next version.
+    /// Simulates a kind of record of the next version.
     #[cfg(feature = "next-version")]
     NextVersion,
 }
@@ -74,16 +74,16 @@ pub enum Stored {
     Outbox(OutboxEvent),
     /// A remembered reply.
     Reply(Replied),
-    /// An object that is no node.
+    /// An object other than a node.
     Object(Arc<Object>),
     /// The host names that an operator has drained, and since when.
     Drained(Drained),
     /// The feature level, once it is above the first.
     Level(u32),
-    /// What the cluster remembers of power corrections.
+    /// The state of power corrections.
     #[serde(serialize_with = "Since::<3>::variant")]
     Corrections(Corrections),
-    /// Stands for a kind of record of the next version.
+    /// Simulates a kind of record of the next version.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
     NextVersion(Box<str>),
@@ -159,15 +159,17 @@ impl ClusterState {
             .and_then(|id| self.nodes.get(id))
     }
 
-    /// The other node that a machine belongs to, where several name it: of those that were ever verified the oldest.
-    /// `node` must leave the machine alone then, or two nodes would fight over its power.
+    /// Returns the other node that controls `machine`, if several nodes name it: the oldest one,
+    /// preferring verified nodes. `node` must then leave the machine alone, or two nodes would
+    /// fight over its power.
     #[must_use]
     pub fn rival(&self, machine: MachineKey, node: NodeId) -> Option<&Arc<NodeRecord>> {
         let first = (machine, NodeId(Uuid::nil()));
         let last = (machine, NodeId(Uuid::max()));
         let mut naming = self.by_machine.range(first..=last).map(|(_, id)| *id);
         let claimants = naming.clone();
-        // As a rule nobody else names it: each read asks, so no record is looked at for that.
+        // A fast path without record lookups: this runs for every read, and usually no other node
+        // names the machine.
         if naming.next() == Some(node) && naming.next().is_none() {
             return None;
         }
@@ -216,8 +218,8 @@ impl ClusterState {
             .filter_map(|(_, id)| self.nodes.get(id))
     }
 
-    /// The nodes whose uuid is greater than this one, by uuid. A way through all of them takes half the
-    /// time that it takes with `nodes_after`, which has to look each one up.
+    /// Returns the nodes whose UUID is greater than `after`, by UUID. A full scan takes half as
+    /// long as with `nodes_after`, which has to look each node up.
     pub fn nodes_beyond(&self, after: Option<NodeId>) -> impl Iterator<Item = &Arc<NodeRecord>> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let beyond = self.nodes.range((start, Bound::Unbounded));
@@ -245,7 +247,7 @@ impl ClusterState {
         &mut self.corrections
     }
 
-    /// Everything that is no node.
+    /// Returns all objects other than nodes.
     #[must_use]
     pub const fn objects(&self) -> &Objects {
         &self.objects
@@ -269,8 +271,8 @@ impl ClusterState {
         self.conductors.get(&id)
     }
 
-    /// The conductor of this host name: the one that lives, or else the youngest. A name has several records for a while
-    /// after its disk was lost.
+    /// Returns the conductor with this host name: the live one, or else the newest. A name has
+    /// several records for a while after its disk was lost.
     #[must_use]
     pub fn conductor_named(&self, host: &str) -> Option<(ConductorId, &ConductorRecord)> {
         let named = self
@@ -302,7 +304,7 @@ impl ClusterState {
             .map_or_else(|| id.to_string().into(), |record| record.host.clone())
     }
 
-    /// Whether this is the present life of a conductor that takes part.
+    /// Whether this is the current session of a conductor that is not down.
     #[must_use]
     pub fn is_live(&self, session: Session) -> bool {
         self.conductors
@@ -329,18 +331,18 @@ impl ClusterState {
         })
     }
 
-    /// Events that the compute service has yet to be told, by instance.
+    /// Returns the events that are waiting for delivery to Nova, by instance.
     pub fn outbox(&self) -> impl Iterator<Item = &OutboxEvent> {
         self.untold.iter().filter_map(|key| self.outbox.get(key))
     }
 
-    /// How many wait.
+    /// Returns the number of waiting events.
     #[must_use]
     pub fn outbox_len(&self) -> usize {
         self.untold.len()
     }
 
-    /// The event of an instance that the compute service has yet to be told.
+    /// Returns the event of an instance, if it is waiting for delivery.
     #[must_use]
     pub fn outbox_of(&self, instance: Uuid) -> Option<&OutboxEvent> {
         self.outbox
@@ -442,7 +444,7 @@ impl ClusterState {
     }
 
     pub(crate) fn put_node(&mut self, node: Arc<NodeRecord>) {
-        // Most changes touch nothing that a node is found by.
+        // Most changes affect no index.
         if let Some(old) = self.nodes.get_mut(&node.id)
             && is_found_alike(old, &node)
         {
@@ -580,7 +582,7 @@ fn is_found_alike(old: &NodeRecord, new: &NodeRecord) -> bool {
         && is_same_machine(old, new)
 }
 
-/// Whether both records say the same of what [`machine_of`] looks at.
+/// Whether both records are equal in the fields that [`machine_of`] reads.
 fn is_same_machine(old: &NodeRecord, new: &NodeRecord) -> bool {
     old.driver_info == new.driver_info && old.interfaces.power == new.interfaces.power
 }
@@ -598,8 +600,8 @@ fn logins_key(node: &NodeRecord) -> Option<(BmcKey, NodeId)> {
     Some((endpoint.bmc, node.id))
 }
 
-/// The state as everybody in a process shares it. Only the state machine writes; readers hold the lock for
-/// microseconds and clone the `Arc`s they need.
+/// The state as everybody in a process shares it. Only the state machine writes; readers hold the
+/// lock for microseconds and clone the `Arc`s they need.
 #[derive(Clone, Default)]
 pub struct StateView(Arc<RwLock<ClusterState>>);
 
@@ -610,7 +612,8 @@ impl StateView {
         Self(Arc::new(RwLock::new(state)))
     }
 
-    /// Reads. A poisoned lock is read all the same: the process is on its way down, since `apply` aborts on a panic.
+    /// Takes the read lock. Poisoning is ignored: the process is exiting anyway, since `apply`
+    /// aborts on a panic.
     pub fn read(&self) -> RwLockReadGuard<'_, ClusterState> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// What a secret looks like to the outside.
+/// The text that replaces a secret in output.
 pub const MASK: &str = "******";
 
 /// A URL in its parts, none of them checked or decoded. The scheme may be missing, as in the
@@ -96,8 +96,8 @@ impl fmt::Debug for Url<'_> {
     }
 }
 
-/// Replaces each URL in a text, from its `//` on, by what `show` makes of it. A query extends to
-/// the next space.
+/// Replaces each URL in a text, from its `//` on, with the result of `show`. A query extends to the
+/// next space.
 pub fn replace_urls(text: &str, show: impl Fn(Url<'_>) -> String) -> String {
     let mut shown = String::new();
     let mut rest = text;

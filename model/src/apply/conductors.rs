@@ -1,12 +1,12 @@
-//! What commands do to conductors.
+//! The part of `apply` that changes conductor records.
 
 use super::Entry;
 use crate::command::{ConductorUp, DrainOrder, Refusal, Reply, Session};
 use crate::node::edit::Refused;
 use crate::state::{Change, ConductorRecord, ConductorStatus};
 
-/// Host names that may be drained at once: far more than any cluster has conductors, so that orders for hosts that are long
-/// gone cannot pile up unseen.
+/// Limit of host names that are drained at once. It is far above any cluster's size, and keeps
+/// drain orders for removed hosts from piling up unnoticed.
 const DRAINED_MAX: usize = 1024;
 
 impl Entry<'_> {
@@ -25,7 +25,7 @@ impl Entry<'_> {
         if taken {
             return Err(Refusal::HostTaken);
         }
-        // Whoever stops goes on stopping, whatever else it says of itself.
+        // A conductor that is shutting down stays draining, even if it registers again.
         let stops = same_life.is_some_and(|record| record.status == ConductorStatus::Draining);
         let record = ConductorRecord {
             incarnation: up.session.incarnation,
@@ -69,8 +69,8 @@ impl Entry<'_> {
         Ok(self.done())
     }
 
-    /// The order is kept until it is taken back, and the living conductor of that name obeys at once. One that drains because
-    /// it is about to stop is not called back.
+    /// Stores or withdraws a drain order. It applies at once to the live conductor of that name.
+    /// Withdrawing it does not affect a conductor that drains only because it is shutting down.
     pub(super) fn drain_order(&mut self, order: DrainOrder) -> Result<Reply, Refusal> {
         let DrainOrder { host, drained } = order;
         let was = self.state.is_drained(&host);

@@ -1,4 +1,5 @@
-//! The rules for power corrections: which are carried out, which are held, and what operators decide.
+//! The rules for power corrections: which are carried out, which are held, and what operators
+//! decide.
 
 use super::Entry;
 use crate::command::{NodeChange, Reply};
@@ -95,7 +96,8 @@ impl Entry<'_> {
                 self.put(record);
             }
         }
-        // The operator has seen what engaged the brake, so it does not count against the next machine.
+        // The operator has seen what engaged the brake, so it does not count against the next
+        // machine.
         if was_braked && !self.state.is_braked() {
             self.corrections().recent.clear();
         }

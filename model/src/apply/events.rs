@@ -1,4 +1,4 @@
-//! What commands do to compute events.
+//! The part of `apply` that changes the outbox of power events.
 
 use super::Entry;
 use crate::command::{
@@ -12,10 +12,11 @@ use crate::state::Change;
 use uuid::Uuid;
 
 impl Entry<'_> {
-    /// A new event of the instance, which replaces the former one. `record` is the node as it will be.
+    /// Stores a new event for the instance, replacing the previous one. `record` is the node after
+    /// the change.
     pub(super) fn announce(&mut self, mut event: OutboxEvent, record: &NodeRecord) {
         let former = self.state.event_of(event.instance);
-        // To the compute service, changes of which it has heard nothing are one.
+        // Changes that Nova has not been notified of are merged into one.
         if let Some(unheard) = former.and_then(|former| believed(self.state, former)) {
             event.before = Some(unheard);
         }
@@ -23,10 +24,11 @@ impl Entry<'_> {
             event.before = None;
         }
         match former.filter(|former| former.is_waiting() || former.in_doubt) {
-            // A request about the instance may be on its way, so its sender stays on record.
+            // A request for the instance may be in flight, so the recorded sender is kept.
             Some(former) => event.sender = former.sender,
             None => {
-                // The fence lets a draining holder act on a node that it does not own; its owner will send.
+                // The fence lets a draining holder act on a node that it does not own; its owner
+                // will send.
                 event.sender = self.state.owner_session(record).unwrap_or(event.sender);
                 if self.state.outbox_len() >= WAITING_MAX {
                     let why = DeadReason::NoRoom;
@@ -60,7 +62,7 @@ impl Entry<'_> {
             };
             self.put_event(OutboxEvent {
                 status,
-                // Its present sender may have sent it too.
+                // The currently recorded sender may have sent the event too.
                 in_doubt: done.in_doubt || event.sender.conductor != self.by,
                 ..event.clone()
             });
@@ -128,7 +130,8 @@ impl Entry<'_> {
                         .and_then(|node| self.state.owner_session(node));
                     self.put_event(OutboxEvent {
                         seq: self.position.serial(),
-                        // It was answered, so nobody else has a request about it on its way.
+                        // Unless the event is in doubt, Nova has responded, so no other conductor
+                        // has a request in flight.
                         sender: owner.filter(|_| !event.in_doubt).unwrap_or(event.sender),
                         status: EventStatus::Waiting,
                         in_doubt: false,
@@ -140,7 +143,7 @@ impl Entry<'_> {
         self.done()
     }
 
-    /// The node is gone: nobody owns its events any more, so nobody could send them.
+    /// Removes the events of a deleted node. They have no owner any more that could send them.
     pub(super) fn forget_events_of(&mut self, node: NodeId) {
         let gone: Vec<Uuid> = self
             .state
@@ -153,7 +156,8 @@ impl Entry<'_> {
         }
     }
 
-    /// The instance has left its node: what was settled about it is of no more use. What waits is still told.
+    /// Removes the settled event of an instance that has left its node. A waiting event is still
+    /// sent.
     pub(super) fn forget_settled(&mut self, instance: Uuid) {
         let settled = |event: &&OutboxEvent| !event.is_waiting();
         if self.state.event_of(instance).filter(settled).is_some() {
@@ -168,8 +172,9 @@ impl Entry<'_> {
             .is_some_and(|record| record.instance_uuid == Some(instance))
     }
 
-    /// For commands that name many instances: each record changes at most once in them, since the change takes away what
-    /// made it eligible. So the list of changes need not be searched a thousand times.
+    /// Stores an event without the duplicate check of `touch`, which would be slow for commands
+    /// that name many instances. These change each record at most once, because the change makes
+    /// the record ineligible.
     fn put_event(&mut self, event: OutboxEvent) {
         self.changes.push(Change::Outbox(event.instance));
         self.state.put_event(event);

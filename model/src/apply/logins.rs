@@ -22,7 +22,7 @@ fn store(node: &mut NodeRecord, logins: Logins) {
     node.logins = (!is_empty).then(|| Box::new(logins));
 }
 
-/// Stores what the owner reports in the entry `index`.
+/// Stores the owner's login report from the log entry `index`.
 pub(super) fn report(node: &mut NodeRecord, report: LoginReport, index: LogIndex) {
     let mut logins = *node.logins.take().unwrap_or_default();
     logins.reason = report.reason;
@@ -37,7 +37,8 @@ pub(super) fn report(node: &mut NodeRecord, report: LoginReport, index: LogIndex
     store(node, logins);
 }
 
-/// Follows a change of `driver_info` or of the power interface in the entry `index`.
+/// Updates the login state after the log entry `index` changed `driver_info` or the power
+/// interface.
 pub(super) fn follow_edit(old: &NodeRecord, new: &mut NodeRecord, index: LogIndex, at: WallMs) {
     let is_same_interface = old.interfaces.power == new.interfaces.power;
     if is_same_interface && old.driver_info == new.driver_info {

@@ -17,13 +17,14 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Most ports that one inspection makes; see [`SERIAL_BITS`]. The largest machines have some forty network ports.
+/// Limit of ports that one inspection creates; see [`SERIAL_BITS`]. The largest machines have about
+/// forty network ports.
 pub(super) const PORTS_MAX: usize = 48;
 
-/// How a port is wired.
+/// The key of the port field that describes its cabling.
 const LINK: &str = "local_link_connection";
 
-/// The components with the `initial_version` that is known of them already.
+/// Returns the `new` firmware components, each with its `initial_version` from `old`.
 fn with_first_versions(new: &Json, old: &Json) -> Json {
     const FIRST: &str = "initial_version";
     let known = old.to_map();
@@ -37,7 +38,8 @@ fn with_first_versions(new: &Json, old: &Json) -> Json {
     Json::from_map(&all)
 }
 
-/// Notes each changed version as flashed, as Ironic does. Network cards stay if none is shown: HPE hides them while the machine is off.
+/// Records each changed version as flashed, as Ironic does. Keeps the old network cards if `new`
+/// has none: HPE hides them while the machine is off.
 fn with_history(new: &Json, old: &Json) -> Json {
     const CURRENT: &str = "current_version";
     const FLASHED: &str = "last_version_flashed";
@@ -103,7 +105,7 @@ impl Entry<'_> {
     }
 
     fn allocate(&mut self, wish: Allocate) -> Result<Reply, Refusal> {
-        // The node is checked by the decision itself.
+        // `allocation::decide` checks the node.
         let unbound = Object {
             node: None,
             ..wish.object.clone()
@@ -122,14 +124,14 @@ impl Entry<'_> {
         self.touch(Change::Object(kind, id));
     }
 
-    /// Adds the rows that the change to `new` makes, and drops the oldest beyond the bound.
+    /// Adds the history rows for the change to `new`, and drops the oldest rows beyond the limits.
     pub(super) fn write_history(&mut self, new: &NodeRecord, host: &str, summary: Option<&str>) {
         let Some(old) = self.state.node(new.id) else {
             return;
         };
         let serial = self.next_serial();
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
-        // Older versions do not write these.
+        // Older versions do not write these rows.
         if rows.is_empty() && self.state.level() >= 2 {
             let enforced = history::held(old, new, host, self.at, serial)
                 .or_else(|| history::enforced(old, new, host, self.at, serial));
@@ -164,7 +166,8 @@ impl Entry<'_> {
         }
     }
 
-    /// Keeps what the BMC told of a machine's firmware. A component keeps the version that it was first seen with.
+    /// Stores data collected from a machine, such as its firmware versions. A firmware component
+    /// keeps its `initial_version`.
     pub(super) fn put_findings(&mut self, node: NodeId, kind: Kind, body: &Json) {
         let old = self.state.objects().get(kind, node.0).map(Arc::clone);
         let body = match &old {
@@ -193,8 +196,8 @@ impl Entry<'_> {
         }
     }
 
-    /// Makes a port for each address that no port has. An address at another node stays there: the machine that it was
-    /// seen at last is not known to be the right one.
+    /// Creates a port for each MAC address that has none. An address that belongs to another node
+    /// stays there, because the latest inspection is not necessarily the right one.
     pub(super) fn put_ports(&mut self, node: NodeId, found: &[FoundPort]) {
         for FoundPort { mac, link } in found.iter().take(PORTS_MAX) {
             let link = Value::Object(link.to_map());
@@ -223,7 +226,7 @@ impl Entry<'_> {
         }
     }
 
-    /// Writes down where the cable of a port leads, unless that is known.
+    /// Stores the `local_link_connection` of a port, unless it has one already.
     fn note_link(&mut self, known: Arc<Object>, link: Value) {
         let mut body = known.body.to_map();
         let is_known = |link: &Value| link.as_object().is_some_and(|link| !link.is_empty());
@@ -242,7 +245,7 @@ impl Entry<'_> {
         self.put_object(port);
     }
 
-    /// Ports of other nodes stay as they are.
+    /// Edits or deletes ports of `node`. Ports of other nodes are left unchanged.
     pub(super) fn edit_ports(&mut self, node: NodeId, edits: Vec<PortEdit>) {
         for PortEdit { mac, fields } in edits {
             let known = self.state.objects().by_address(Kind::Port, &mac);
@@ -271,7 +274,7 @@ impl Entry<'_> {
         Ok(self.done())
     }
 
-    /// Deletes the report of a node, if the change to `new` ends its use.
+    /// Deletes the report of a node if the change to `new` makes it outdated.
     pub(super) fn forget_report(&mut self, new: &NodeRecord) {
         if self.state.objects().get(Kind::Report, new.id.0).is_some()
             && let Some(old) = self.state.node(new.id)
@@ -281,8 +284,8 @@ impl Entry<'_> {
         }
     }
 
-    /// The instance of a node is gone, and with it what it used of the ports (Ironic `common/network.py`,
-    /// `remove_vifs_from_node`).
+    /// Detaches the VIFs from the ports of a node whose instance is gone (Ironic
+    /// `common/network.py`, `remove_vifs_from_node`).
     pub(super) fn forget_vifs(&mut self, node: NodeId) {
         let used: Vec<Object> = vif::places(self.state, node)
             .filter(|port| vif::vif_of(port).is_some())
@@ -297,7 +300,8 @@ impl Entry<'_> {
         }
     }
 
-    /// The same for its volumes, which the next instance must not get (Ironic `deploy_utils.py`, `tear_down_storage_configuration`).
+    /// Deletes the volume targets of a node, so that the next instance does not get them (Ironic
+    /// `deploy_utils.py`, `tear_down_storage_configuration`).
     pub(super) fn forget_volumes(&mut self, node: NodeId) {
         let targets = self.state.objects().of_node(node, Kind::VolumeTarget, None);
         for id in targets.map(|target| target.id).collect::<Vec<_>>() {

@@ -211,7 +211,8 @@ fn only_the_owner_in_its_present_life_and_tenure_may_act() {
         Some((ONE.conductor, tenure))
     );
 
-    // The first owner dies, the second takes over and acts: whatever the first still sends is late.
+    // The first owner dies and the second takes over. Any later proposal with the old epoch is
+    // fenced.
     log.up(TWO, "two");
     log.run(Command::ConductorDown(ONE));
     let taken = log.act(node, TWO, vec![NodeChange::TargetPower(None)]);
@@ -433,7 +434,7 @@ fn a_discovered_machine_gets_one_node_with_its_ports_and_its_inventory() {
         (has_inventory, port),
         (true, Some(NodeId(Uuid::from_u128(70))))
     );
-    // Its agent asks again, elsewhere.
+    // Its agent reports the machine again, which would create a second node.
     let (reply, has_inventory, port) = discover(71);
     assert!(
         matches!(reply, Reply::Refused(Refusal::Rule(_))),
@@ -446,7 +447,7 @@ fn a_discovered_machine_gets_one_node_with_its_ports_and_its_inventory() {
     assert!(log.state.node(NodeId(Uuid::from_u128(71))).is_none());
 }
 
-/// Older versions refuse both, so it begins with the second level.
+/// Older versions refuse both edits, so they are allowed from feature level 2.
 #[test]
 fn a_node_in_use_gets_its_first_class_and_leaves_its_instance_in_maintenance() {
     let mut log = Log::new();
@@ -476,7 +477,7 @@ fn a_node_in_use_gets_its_first_class_and_leaves_its_instance_in_maintenance() {
     assert!(is_done(edit(&mut log, leave)));
     assert_eq!(log.get(node).instance_uuid, None);
     assert_eq!(log.get(node).resource_class.as_deref(), Some("gold"));
-    // Another node cannot be taken while it is worked on.
+    // Another instance cannot be set while the node is locked.
     let other = vec![NodeEdit::InstanceUuid(Some(Uuid::from_u128(6)))];
     assert!(matches!(
         edit(&mut log, other),

@@ -1,8 +1,9 @@
-//! Which project has written the values that name resources of projects.
+//! Records which project wrote each value that names a project's resource.
 //!
-//! The authors are JSON inside the record, which older versions keep and ignore, so they work at
-//! every feature level. Each has a hash of its value. A value that an older version, an inspection
-//! rule or a deployment has replaced therefore has no author, and is used as those versions use it.
+//! The authors are stored as JSON inside the record, which older versions keep and ignore, so they
+//! work at every feature level. Each author entry has a hash of its value. A value that an older
+//! version, an inspection rule or a deployment has replaced therefore has no author, and is used as
+//! older versions use it.
 
 use crate::json::Json;
 use crate::machine::Tenant;
@@ -58,7 +59,7 @@ const INSTANCE_KEYS: [&str; 5] = [
 /// The values whose authors are stored, by their paths.
 pub(super) type Values = BTreeMap<String, Value>;
 
-/// The values of a field under these keys.
+/// Returns the values of `info` under `keys`, by their paths below `field`.
 fn values_in(field: &str, info: &Json, keys: &[&str]) -> Values {
     let all = info.to_map().into_iter();
     all.filter(|(key, _)| keys.contains(&key.as_str()))
@@ -79,7 +80,8 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
     all
 }
 
-/// To move a volume target or connector to another node is to name its volume or initiator anew.
+/// Returns the tracked values of a volume target or connector. They include the node, so that a
+/// move to another node counts as naming the volume or initiator again.
 pub(super) fn volume_values(object: &Object) -> Values {
     let body = || Value::Object(object.body.to_map());
     let (path, value) = match object.kind {
@@ -93,8 +95,8 @@ pub(super) fn volume_values(object: &Object) -> Values {
     Values::from([(path.to_owned(), value)])
 }
 
-/// FNV-1a, cut to 16 bits for a secret so that it reveals nothing. It only has to notice a change
-/// that did not pass the API of this version.
+/// Returns the FNV-1a hash, cut to 16 bits for a secret so that it reveals nothing. The hash only
+/// has to detect a change that bypassed the API of this version.
 fn hash(path: &str, value: &Value) -> u32 {
     let hash = value.to_string().bytes().fold(0x811c_9dc5, |hash, byte| {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
@@ -140,8 +142,9 @@ impl Authors {
         object.body = Json::from_map(&body);
     }
 
-    /// The authors after `caller` has changed the values. Unchanged values keep theirs, so that an
-    /// operator who writes a whole field back does not approve what a project has put there.
+    /// Returns the authors after `caller` has changed the values. Unchanged values keep their
+    /// authors, so an operator who writes a whole field back does not approve a project's values in
+    /// it.
     pub(super) fn after(&self, before: &Values, after: &Values, caller: Option<&str>) -> Self {
         let author = |(path, value): (&String, &Value)| {
             let author = if before.get(path) == Some(value) {
@@ -166,7 +169,8 @@ impl Authors {
     }
 }
 
-/// What may be used for this author. A project that has lost the node gives no access to the next.
+/// Returns the projects whose resources may be used for this author. An author that has lost the
+/// node grants no access to the next project.
 fn tenant(node: &NodeRecord, author: &Author) -> Tenant {
     match &author.project {
         None => Tenant::default(),
@@ -177,7 +181,7 @@ fn tenant(node: &NodeRecord, author: &Author) -> Tenant {
     }
 }
 
-/// The rule of the versions that stored no authors.
+/// Returns the owner and the lessee, which is the rule of the versions that stored no authors.
 fn tenant_without_author(node: &NodeRecord) -> Tenant {
     Tenant(node.owner.iter().chain(&node.lessee).cloned().collect())
 }
@@ -188,14 +192,14 @@ fn author_in(node: &NodeRecord, path: &str) -> Option<Author> {
     authors.get(&node_values(node), path).cloned()
 }
 
-/// For whom `instance_info/image_source` is fetched.
+/// Returns the tenant on whose behalf `instance_info/image_source` is fetched.
 #[must_use]
 pub fn of_image(node: &NodeRecord) -> Tenant {
     author_in(node, IMAGE).map_or_else(|| tenant_without_author(node), |by| tenant(node, &by))
 }
 
-/// Among whose images a name in `instance_info/image_source` is looked up. A name is not unique, so
-/// an operator's means an image of the owner or the lessee, and not that of any project.
+/// Returns the tenant among whose images a name in `instance_info/image_source` is looked up. Names
+/// are not unique, so a name written by an operator means an image of the owner or the lessee.
 #[must_use]
 pub fn of_image_name(node: &NodeRecord) -> Tenant {
     let tenant = of_image(node);
@@ -212,14 +216,14 @@ pub(super) fn of_instance_info(node: &NodeRecord) -> impl Iterator<Item = Box<st
     INSTANCE_KEYS.map(author).into_iter().flatten()
 }
 
-/// For whom the network or runbook under this key of `driver_info` is used.
+/// Returns the tenant on whose behalf the network or runbook under this `driver_info` key is used.
 #[must_use]
 pub fn of_driver_info(node: &NodeRecord, key: &str) -> Tenant {
     let author = author_in(node, &format!("driver_info/{key}"));
     author.map(|by| tenant(node, &by)).unwrap_or_default()
 }
 
-/// For whom the volume of a volume target is attached.
+/// Returns the tenant on whose behalf the volume of a volume target is attached.
 #[must_use]
 pub fn of_volume(node: &NodeRecord, target: &Object) -> Tenant {
     let authors = Authors::of_object(target);
@@ -242,7 +246,8 @@ pub fn may_send_pull_secret(node: &NodeRecord, field: &str) -> bool {
     project(IMAGE).is_none_or(|by| project(&format!("{field}/{PULL_SECRET}")) == Some(by))
 }
 
-/// The edit that notes whether a project starts the next inspection; `None` if that is noted.
+/// Returns the edit that stores whether a project starts the next inspection, or `None` if the
+/// record is up to date.
 #[must_use]
 pub fn note_inspection(node: &NodeRecord, is_by_project: bool) -> Option<NodeEdit> {
     let value = json!(is_by_project.then_some(true));

@@ -1,6 +1,7 @@
-//! A switch port belongs to one node at a time.
+//! Ensures that a switch port belongs to one node at a time.
 //!
-//! Records may name one twice, such as after recabling, so this is checked before a switch is changed.
+//! Two ports may name the same switch port, such as after recabling, so this is checked before a
+//! switch is changed.
 
 use crate::ids::NodeId;
 use crate::node::record::NodeRecord;

@@ -1,4 +1,4 @@
-//! What the next project must not get when an edit takes a node from its owner or lessee.
+//! Removes a project's data when an edit takes a node from its owner or lessee.
 
 use super::authors;
 use crate::json::Json;
@@ -10,13 +10,14 @@ fn has_left(project: Option<&str>, new: &NodeRecord) -> bool {
     project.is_some() && ![new.owner.as_deref(), new.lessee.as_deref()].contains(&project)
 }
 
-/// Whether the owner or the lessee of `old` is neither in `new`.
+/// Whether the owner or the lessee of `old` is neither owner nor lessee of `new`.
 pub(crate) fn loses_project(old: &NodeRecord, new: &NodeRecord) -> bool {
     has_left(old.owner.as_deref(), new) || has_left(old.lessee.as_deref(), new)
 }
 
-/// Whether a project leaves, and no instance needs what was prepared for it. `instance_uuid`
-/// reserves the node for one, unless its deployment has failed and the project that uses it leaves.
+/// Whether a project loses the node and no instance needs the data prepared for it. `instance_uuid`
+/// reserves the node for an instance, unless the deployment has failed and the project that uses
+/// the node leaves.
 pub(crate) fn ends_use(old: &NodeRecord, new: &NodeRecord) -> bool {
     let user = old.lessee.as_deref().or(old.owner.as_deref());
     let is_abandoned = new.provision_state == ProvisionState::DeployFailed && has_left(user, new);

@@ -1,12 +1,14 @@
-//! With whose authority baton uses what a record names (docs/explanation/threat-model.md).
+//! Decides on whose authority baton uses the resources that a record names
+//! (docs/explanation/threat-model.md).
 //!
 //! baton's own logins reach the resources of all projects, so a value in a record must not grant
-//! more than the caller had who wrote it. There are two cases:
+//! more rights than its writer had. There are two cases:
 //!
 //! - Images, volumes, Neutron networks and runbooks belong to projects. [`authors`] stores the
-//!   project that named one. It is checked at each use, whoever starts the work.
+//!   project that named the resource. That project is checked at each use, regardless of who starts
+//!   the work.
 //! - VLANs, switch ports, files on a conductor and the like belong to no project. [`reserved`]
-//!   finds them in a change, and the API refuses it unless the policy allows it.
+//!   finds them in a change, and the API refuses the change unless the policy allows it.
 
 pub mod authors;
 pub mod cables;
@@ -55,9 +57,10 @@ fn objects<'a, 'b>(
     }
 }
 
-/// Notes `caller` as the author of what a command sets, and returns what it sets that is reserved
-/// for operators. `caller` is a project, or `None` for a caller who may change all nodes.
-/// An edit that takes a node from a project also gets the removal of its `instance_info`.
+/// Records `caller` as the author of the values that a command sets, and returns the values among
+/// them that are reserved for operators. `caller` is a project, or `None` for a caller who may
+/// change all nodes. An edit that takes a node from a project is extended to remove its
+/// `instance_info`.
 ///
 /// The command must be refused if its record is no longer the one in `state`.
 #[must_use]
@@ -78,7 +81,8 @@ pub fn attribute(
         let after = node_values(&new);
         let authors = stored.after(&before, &after, caller);
         match command {
-            // Outdated authors stay: removing them would get an edit of a flag refused during work.
+            // Outdated authors stay: the extra edit to remove them would make `apply` refuse a flag
+            // change during work.
             _ if before == after || authors == stored => {}
             Command::NodeCreate(record) => authors.into_edit().apply(record),
             Command::NodeEdit(edit) => edit.edits.push(authors.into_edit()),

@@ -1,4 +1,4 @@
-//! What only operators may name, because no service can say which project may use it.
+//! Values that only operators may set, because no service can check which project may use them.
 
 use super::authors::NETWORK_KEYS;
 use crate::hardware::{bmc_target, glance_id};
@@ -24,7 +24,7 @@ pub enum Reason {
 /// A reserved value that a change sets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reserved {
-    /// Its path in the record, or what it is.
+    /// The path of the value in the record, or a description of the value.
     pub path: String,
     /// Why it is reserved.
     pub reason: Reason,
@@ -52,7 +52,8 @@ fn driver_info_reason(key: &str, value: &Value) -> Option<Reason> {
     if value.is_null() || value == "" {
         None
     } else if key == "idle_network" || NETWORK_KEYS.contains(&key) && text.contains('/') {
-        // Every VLAN setting has a slash. The network interface may change later, so it does not count.
+        // Every VLAN setting has a slash. The network interface may change later, so it does not
+        // count.
         Some(Reason::Switch)
     } else {
         let is_fetched = BOOT_FILE_KEYS.contains(&key) && glance_id(text).is_none();
@@ -83,7 +84,7 @@ fn machine(node: &NodeRecord) -> Option<MachineKey> {
     MachineKey::of(node.id, &bmc_target(node).ok()?)
 }
 
-/// What `project` sets of a node.
+/// Returns the reserved values that `project` sets in a node.
 pub(super) fn in_node(
     state: &ClusterState,
     old: Option<&NodeRecord>,
@@ -113,8 +114,9 @@ pub(super) fn in_node(
     found
 }
 
-/// What a project names in steps. The owner of a node chooses the BMC that gets a firmware file, so
-/// it has to show by the checksum that it knows the content.
+/// Returns a reserved value in the arguments of `steps`, if any. The owner of a node chooses the
+/// BMC that receives a firmware file, so the owner must prove with a checksum that it knows the
+/// content.
 #[must_use]
 pub fn in_steps(steps: &[Value]) -> Option<Reserved> {
     let lists = steps
@@ -133,7 +135,7 @@ pub fn in_steps(steps: &[Value]) -> Option<Reserved> {
         })
 }
 
-/// What a project sets of an object.
+/// Returns the reserved values that a project sets in an object.
 pub(super) fn in_object(state: &ClusterState, old: Option<&Object>, new: &Object) -> Vec<Reserved> {
     match new.kind {
         Kind::Port => in_port(state, old, new, Kind::Portgroup),
@@ -147,7 +149,8 @@ pub(super) fn in_object(state: &ClusterState, old: Option<&Object>, new: &Object
     }
 }
 
-/// The same for a port or port group; `other_kind` is the other of the two.
+/// Returns the reserved values set in a port or port group; `other_kind` is the other of these two
+/// kinds.
 fn in_port(
     state: &ClusterState,
     old: Option<&Object>,

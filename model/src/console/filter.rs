@@ -1,16 +1,19 @@
-//! Makes what a machine prints safe for a terminal. Text, colours, cursor movement and erasing pass. Everything else is dropped:
-//! it could set the clipboard or the title, or make the terminal answer as if its user had typed.
+//! Makes console output safe for a terminal. Text, colours, cursor movement and erasing pass.
+//! Everything else is dropped: it could set the clipboard or the title, or make the terminal send
+//! input as if its user had typed it.
 
 use crate::text::is_printable;
 
 /// The longest sequence that passes. Two 24-bit colours need 36 bytes.
 const SEQUENCE_MAX: usize = 48;
-/// Last characters of the control sequences that only draw (ECMA-48 §8.3, and `r`, `s`, `u` of DEC and SCO).
+/// Last characters of the control sequences that only draw (ECMA-48 §8.3, and `r`, `s`, `u` of DEC
+/// and SCO).
 const DRAWING: &[u8] = b"@ABCDEFGHJKLMPSTXdfmrsu";
 /// The private modes that pass: application cursor keys, line wrap, visible cursor.
 const MODES: [&[u8]; 3] = [b"?1", b"?7", b"?25"];
 
-/// See the module. A sequence or a character may be split between two calls; it comes out whole.
+/// A streaming filter for console output. A sequence or a character may be split between two calls;
+/// it is output whole.
 #[derive(Debug, Default)]
 pub struct Filter {
     place: Place,
@@ -23,16 +26,17 @@ enum Place {
     #[default]
     Text,
     Escape,
-    /// After `ESC (` and its like.
+    /// After `ESC (` or a similar introducer.
     Charset,
     /// After `ESC [`.
     Sequence,
-    /// In a title or another control string. Any control character ends it, so that noise hides one line at most.
+    /// In a title or another control string. Any control character ends it, so that noise hides one
+    /// line at most.
     String,
 }
 
 impl Filter {
-    /// What is left of these bytes.
+    /// Returns the part of `bytes` that is safe to display.
     pub fn pass(&mut self, bytes: &[u8]) -> String {
         let mut out = String::new();
         for &byte in bytes {

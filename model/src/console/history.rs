@@ -1,23 +1,25 @@
-//! What a machine has printed lately. Readers keep their own position in it, so a slow one delays nobody.
+//! The recent console output of a machine. Each reader keeps its own position, so a slow reader
+//! delays nobody.
 
 use super::filter::Filter;
 use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// A crash in the evening can still be read in the morning.
+/// How long output is kept: a crash in the evening can still be read in the morning.
 const AGE_MAX_MS: u64 = 24 * 3_600_000;
-/// How exact the times of lines are. The marks of a day then take 23 KiB.
+/// The resolution of line timestamps. The marks of one day take 23 KiB.
 const MARK_EVERY_MS: u64 = 60_000;
-/// What a new reader gets first: enough to fill a screen of the firmware, which colours each field.
+/// The amount of output that a new reader gets first: enough for one firmware screen, which colours
+/// each field.
 const TAIL_BYTES: u64 = 16 << 10;
-/// Lines that a search returns, the newest ones. A boot of Linux has some 2,000.
+/// Limit of lines that a search returns, keeping the newest. A Linux boot prints about 2,000.
 const FOUND_MAX: usize = 5000;
 
-/// The kernel of a ramdisk prints this parameter, and whoever has its value can command the deploy agent.
+/// The kernel of a ramdisk prints this parameter, and its value gives control of the deploy agent.
 const SECRET: &str = "ipa-agent-token=";
 
-/// See the module. Positions count the bytes since it was created.
+/// A bounded buffer of filtered console output. Positions count the bytes since it was created.
 #[derive(Debug)]
 pub struct History {
     filter: Filter,
@@ -31,7 +33,7 @@ pub struct History {
     marks: VecDeque<(u64, WallMs)>,
 }
 
-/// The end of a history, on its way to a copy on another conductor.
+/// The tail of a history, sent to update a copy on another conductor.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Excerpt {
     start: u64,
@@ -40,7 +42,7 @@ pub struct Excerpt {
 }
 
 impl History {
-    /// An empty one.
+    /// Creates an empty history that keeps at most `bytes_max` bytes.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
         Self {
@@ -53,13 +55,13 @@ impl History {
         }
     }
 
-    /// The position of what is printed next.
+    /// Returns the position of the next byte of output.
     #[must_use]
     pub const fn end(&self) -> u64 {
         self.start + self.text.len() as u64
     }
 
-    /// Takes what the machine has printed.
+    /// Appends console output.
     pub fn print(&mut self, now: WallMs, bytes: &[u8]) {
         self.expire(now);
         if self
@@ -86,7 +88,7 @@ impl History {
         }
     }
 
-    /// What a copy that ends at this position lacks, if anything.
+    /// Returns the output that a copy ending at `position` lacks, if any.
     #[must_use]
     pub fn excerpt(&self, position: u64) -> Option<Excerpt> {
         let text = self.since(Some(position));
@@ -102,7 +104,7 @@ impl History {
         })
     }
 
-    /// Adds an excerpt. One that does not continue the text replaces it.
+    /// Appends an excerpt. An excerpt that does not continue the text replaces the text.
     pub fn absorb(
         &mut self,
         Excerpt {
@@ -126,7 +128,7 @@ impl History {
         self.text.shrink_to(self.bytes_max);
     }
 
-    /// Forgets what is too old.
+    /// Drops output that is too old.
     pub fn expire(&mut self, now: WallMs) {
         while self
             .marks
@@ -148,13 +150,14 @@ impl History {
         self.start += index as u64;
     }
 
-    /// What is kept from this position on; without one, the last screens.
+    /// Returns the stored output from `position` on, or the last few screens for `None`.
     #[must_use]
     pub fn since(&self, position: Option<u64>) -> &str {
         &self.text[self.index(position.unwrap_or(self.end().saturating_sub(TAIL_BYTES)))..]
     }
 
-    /// The lines that contain `words` in upper or lower case, as plain text, with the minute in which each ended.
+    /// Returns the lines that contain `query`, ignoring case, as plain text with the minute in
+    /// which each ended.
     #[must_use]
     pub fn search(&self, words: &str) -> Vec<(WallMs, String)> {
         let (words, mut end) = (words.to_lowercase(), self.end());

@@ -1,4 +1,5 @@
-//! Serial consoles: which nodes have one, who may see what was printed, and what is kept of it. None of the text is in the log.
+//! Serial consoles: which nodes have one, who may see the output, and how much of it is kept. The
+//! output is never in the Raft log.
 
 mod filter;
 mod history;
@@ -19,7 +20,7 @@ fn is_served(node: &NodeRecord) -> bool {
     matches!(&*node.interfaces.console, IPMI | SSH | GRAPHICAL)
 }
 
-/// Whether the node has such a console, and it is enabled.
+/// Whether the node has a console that baton serves, and that console is enabled.
 #[must_use]
 pub fn is_enabled(node: &NodeRecord) -> bool {
     node.console_enabled && is_served(node)
@@ -33,14 +34,16 @@ pub(crate) fn has_new_tenant(old: Option<&NodeRecord>, new: &NodeRecord) -> bool
         })
 }
 
-/// Who has a machine. When it changes, the history and all connections of its console end.
+/// Identifies the current tenant of a machine. When it changes, the console's history is dropped
+/// and its connections are closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenancy {
-    /// Tells two tenants apart who look the same, also on a conductor that has not seen the records between them.
+    /// Distinguishes two tenants whose other fields are equal, even on a conductor that missed the
+    /// records between them.
     pub since: LogIndex,
     projects: [Option<Box<str>>; 2],
     instance: Option<Uuid>,
-    /// Without Nova and Keystone, only the provision state tells one tenant from the next.
+    /// Without Nova and Keystone, only the provision state distinguishes one tenant from the next.
     stage: Stage,
 }
 
@@ -53,7 +56,7 @@ enum Stage {
 }
 
 impl Tenancy {
-    /// That of a node.
+    /// Returns the tenancy of a node.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Self {
         use ProvisionState as S;

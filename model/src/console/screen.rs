@@ -1,8 +1,8 @@
-//! The last lines that a machine has printed, without what only steers a terminal.
+//! The last lines of a machine's console output, without terminal control sequences.
 
 use std::collections::VecDeque;
 
-/// Lines that are told. The reason of a failed boot stands in the last two or three.
+/// Number of lines that are reported. The reason for a failed boot is in the last two or three.
 const LINES_MAX: usize = 3;
 /// The longest line that is kept.
 const CHARACTERS_MAX: usize = 160;
@@ -11,7 +11,7 @@ const COMMAND_LINE: &str = "ommand line";
 /// Hexadecimal digits in a row that may be a secret, such as the token of the deploy agent.
 const SECRET_DIGITS: usize = 16;
 
-/// See the module.
+/// Collects the last lines of console output.
 #[derive(Debug, Default)]
 pub struct Screen {
     lines: VecDeque<String>,
@@ -20,7 +20,7 @@ pub struct Screen {
     is_new: bool,
 }
 
-/// Where in the stream of characters we are.
+/// The state of the escape sequence parser.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Place {
     #[default]
@@ -32,7 +32,7 @@ enum Place {
 }
 
 impl Screen {
-    /// Takes what was printed.
+    /// Appends console output.
     pub fn print(&mut self, text: &[u8]) {
         for &byte in text {
             match (self.place, byte) {
@@ -69,14 +69,14 @@ impl Screen {
         }
     }
 
-    /// The last lines, if there are new ones since they were asked for.
+    /// Returns the last lines, if there are new ones since the previous call.
     pub fn last_lines(&mut self) -> Option<String> {
         let lines = self.lines.make_contiguous();
         std::mem::take(&mut self.is_new).then(|| lines.join(" / "))
     }
 }
 
-/// A line as text, without what may be a secret.
+/// Returns a line as text, with possible secrets removed.
 fn readable(line: &[u8]) -> String {
     let text = String::from_utf8_lossy(line);
     // Passwords of the ramdisk may stand in the kernel's parameters.

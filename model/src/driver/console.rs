@@ -7,11 +7,12 @@ use crate::node::record::NodeRecord;
 use crate::secret::Secret;
 use std::sync::Arc;
 
-/// The `console_interface` for serial over LAN. It has Ironic's name, although baton runs neither program.
+/// The `console_interface` for serial over LAN. It has Ironic's name, although baton runs neither
+/// ipmitool nor socat.
 pub const IPMI: &str = "ipmitool-socat";
-/// The one for a serial console over SSH. Ironic has none.
+/// The `console_interface` for a serial console over SSH. Ironic has none.
 pub const SSH: &str = "redfish-ssh";
-/// The one for the screen of a machine.
+/// The `console_interface` for the graphical console.
 pub const GRAPHICAL: &str = "redfish-graphical";
 
 /// Longest text: room for the fingerprints of four host keys.
@@ -43,7 +44,7 @@ pub const SSH_PROPERTIES: &[(&str, &str)] = &[
     ),
 ];
 
-/// Those of [`GRAPHICAL`].
+/// The `driver_info` keys of [`GRAPHICAL`].
 pub const GRAPHICAL_PROPERTIES: &[(&str, &str)] = &[
     (
         "redfish_vnc_password",
@@ -78,14 +79,14 @@ pub struct VncTarget {
 /// A serial console over SSH.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SshTarget {
-    /// Has the host.
+    /// The Redfish target, which provides the host.
     pub redfish: Arc<RedfishTarget>,
     /// `redfish_ssh_username`, else `redfish_username`
     pub username: String,
     /// The password of that user.
     pub password: Secret<String>,
-    /// Whether the console may be opened through the shell of the BMC. Not with baton's own account where tenants use it:
-    /// no guard keeps them out of that shell for certain.
+    /// Whether the console may be opened through the BMC's shell. False with baton's own account on
+    /// a machine that tenants use, because nothing reliably keeps them out of that shell.
     pub may_use_shell: bool,
     /// `redfish_ssh_port`
     pub port: Option<u16>,
@@ -95,7 +96,8 @@ pub struct SshTarget {
     pub host_keys: Option<String>,
 }
 
-/// Whether others than operators use the machine: a project, or a user of Nova, whose instance has no allocation.
+/// Whether a tenant uses the machine: a project, or a user of Nova (whose instance has no
+/// allocation).
 const fn is_rented(node: &NodeRecord) -> bool {
     node.owner.is_some()
         || node.lessee.is_some()
@@ -103,10 +105,10 @@ const fn is_rented(node: &NodeRecord) -> bool {
 }
 
 impl ConsoleTarget {
-    /// Reads the keys of this console interface.
+    /// Parses the `driver_info` keys of this console interface.
     ///
     /// # Errors
-    /// The first key that does not fit.
+    /// Describes the first invalid key.
     pub fn parse(record: &NodeRecord, interface: &str) -> Result<Self, DriverInfoError> {
         let (node, info) = (record.id, &record.driver_info.to_map());
         let invalid = |key: &str, wanted: &str| {
@@ -137,7 +139,7 @@ impl ConsoleTarget {
                 let (username, password) = match text("redfish_ssh_username")? {
                     None => (own.to_owned(), redfish.password.expose().to_string()),
                     Some(user) => {
-                        // An empty one would count towards a lockout.
+                        // An empty password would count towards a lockout.
                         let key = "redfish_ssh_password";
                         let missing = || invalid(key, "set together with redfish_ssh_username");
                         (user, text(key)?.ok_or_else(missing)?)
@@ -161,7 +163,8 @@ impl ConsoleTarget {
             }
             _ => {
                 let bmc = ipmi::parse(node, info)?;
-                // The packets of a serial console name no controller, so keys would reach another machine.
+                // The packets of a serial console name no controller, so keys would reach another
+                // machine.
                 if bmc.bridge.is_some() {
                     return Err(DriverInfoError::Invalid(format!(
                         "Node {node} has ipmi_bridging, and serial over LAN cannot be bridged."
@@ -172,7 +175,7 @@ impl ConsoleTarget {
         })
     }
 
-    /// The BMC that has it.
+    /// Returns the BMC that provides the console.
     #[must_use]
     pub fn bmc(&self) -> BmcTarget {
         match self {

@@ -64,15 +64,15 @@ pub struct IpmiTarget {
     pub cipher_suite: Option<CipherSuite>,
     /// The BMC key K_G, if the BMC has one (`ipmi_hex_kg_key`).
     pub kg: Option<Secret<Box<[u8]>>>,
-    /// Whether the BMC is told to keep the boot device for longer than a minute (`ipmi_disable_boot_timeout`); `None`
-    /// leaves it to the option of that name.
+    /// Whether the BMC is configured to keep the boot device for longer than a minute
+    /// (`ipmi_disable_boot_timeout`); `None` uses the configuration option of that name.
     pub keep_boot: Option<bool>,
-    /// The way from the BMC to the controller of the machine, if that is another one.
+    /// The route from the BMC to the machine's controller, if requests must be bridged.
     pub bridge: Option<Bridge>,
 }
 
 impl IpmiTarget {
-    /// Whether one BMC session serves both, as it does for the blades of a chassis.
+    /// Whether one BMC session can serve both targets, as it does for the blades of a chassis.
     #[must_use]
     pub fn shares_session_with(&self, other: &Self) -> bool {
         let Self {
@@ -105,9 +105,9 @@ pub const PASSWORD_BYTES_MAX: usize = 20;
 pub const PASSWORD_1_5_BYTES_MAX: usize = 16;
 /// Longest user name (§13.20).
 pub const USERNAME_BYTES_MAX: usize = 16;
-/// Longest host name that is looked at; DNS allows 253 characters, Ironic 255.
+/// Longest accepted host name; DNS allows 253 characters, Ironic 255.
 pub const ADDRESS_BYTES_MAX: usize = 255;
-/// No message shows more of a value than this; it is for reading, not for storing.
+/// Limit of characters of a value that an error message shows.
 const SHOWN_CHARS_MAX: usize = 1024;
 
 /// Every `driver_info` key of the ipmitool power interface, with its description for the API.
@@ -188,7 +188,7 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
     ]
 }
 
-/// What Ironic warns about while it reads a `driver_info` that it accepts.
+/// Returns the warnings that Ironic logs for a `driver_info` that it accepts.
 #[must_use]
 pub fn warnings(node: NodeId, driver_info: &Map<String, Value>) -> Vec<String> {
     [("ipmi_username", "user"), ("ipmi_password", "password")]
@@ -200,8 +200,9 @@ pub fn warnings(node: NodeId, driver_info: &Map<String, Value>) -> Vec<String> {
         .collect()
 }
 
-/// Reads the `driver_info` of a node. Checks run in Ironic's order: address present, protocol, ports, bridging,
-/// privilege, K_G, cipher suite, address well-formed; then what only baton checks, the bridge and lengths.
+/// Reads the `driver_info` of a node. Checks run in Ironic's order: address present, protocol,
+/// ports, bridging, privilege, K_G, cipher suite, address well-formed; then what only baton checks,
+/// the bridge and lengths.
 ///
 /// # Errors
 /// Ironic's text for the first key that does not fit.
@@ -317,7 +318,7 @@ fn python_int(value: &Value) -> Option<i64> {
     }
 }
 
-/// `None` without bridging; otherwise its kind, once all that it needs is there.
+/// Returns the kind of bridging, or `None` without bridging. Fails if a required key is missing.
 fn parse_bridging(
     driver_info: &Map<String, Value>,
 ) -> Result<Option<&'static str>, DriverInfoError> {

@@ -1,4 +1,5 @@
-//! What a node's `driver_info` means: parsed once, checked with Ironic's texts, never touching the network.
+//! Parses and validates a node's `driver_info`, with Ironic's error messages and without network
+//! access.
 
 pub mod console;
 pub mod ipmi;

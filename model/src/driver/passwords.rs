@@ -1,7 +1,7 @@
-//! The target of each password in `driver_info`, and the one way to edit a stored `driver_info`.
+//! The target of each password in `driver_info`, and the only way to edit a stored `driver_info`.
 //!
-//! The API never shows a password. If it outlived its target, whoever may edit a node could have
-//! it sent to an address of their own, or used for another account or machine.
+//! The API never shows a password. If a password were kept when its target changes, anyone who may
+//! edit the node could have it sent to their own address, or used for another account or machine.
 
 use super::{python, redfish};
 use serde_json::{Map, Value};

@@ -1,5 +1,6 @@
-//! How Python prints and judges JSON values. Ironic's error texts carry values the way `%s` shows them, and its
-//! "is it set" is Python's truth value; operators and their scripts know both.
+//! Python's formatting and truthiness for JSON values. Ironic's error messages show values as `%s`
+//! does, and Ironic tests whether a value is set by its truthiness; operators and their scripts
+//! rely on both.
 
 use serde_json::{Map, Value};
 
@@ -39,8 +40,8 @@ pub fn bool_from_str(text: &str) -> Option<bool> {
     }
 }
 
-/// A flag as people write it: `false`, `"No"`, `"off"`, `0`. `None` where it is not set; any other word is false, as in oslo.utils
-/// `strutils.bool_from_string(value)`.
+/// A flag as people write it: `false`, `"No"`, `"off"`, `0`. `None` where it is not set; any other
+/// word is false, as in oslo.utils `strutils.bool_from_string(value)`.
 #[must_use]
 pub fn flag(map: &Map<String, Value>, key: &str) -> Option<bool> {
     let value = map.get(key).filter(|value| !value.is_null())?;

@@ -1,5 +1,5 @@
-//! `driver_info` of the `redfish` power interface. Keys and texts: Ironic `ironic/drivers/modules/redfish/utils.py`
-//! (`parse_driver_info`).
+//! `driver_info` of the `redfish` power interface. Keys and texts: Ironic
+//! `ironic/drivers/modules/redfish/utils.py` (`parse_driver_info`).
 
 use super::{DriverInfoError, python};
 use crate::ids::NodeId;
@@ -61,7 +61,8 @@ pub struct RedfishTarget {
     pub tls_minimum: Option<TlsMinimum>,
 }
 
-/// Targets are looked up with every read, and where a BMC is tells nearly all of them apart.
+/// Hashes only origin and system: targets are looked up for every read, and these two distinguish
+/// nearly all of them.
 impl Hash for RedfishTarget {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.origin.hash(state);
@@ -72,8 +73,8 @@ impl Hash for RedfishTarget {
 /// The service root of a BMC whose address names no other (DSP0266 §6.2).
 pub const SERVICE_ROOT: &str = "/redfish/v1/";
 
-/// Longest address that is looked at; a DNS name has at most 253 characters, the rest is room for scheme, port and
-/// path.
+/// Longest accepted address; a DNS name has at most 253 characters, and the rest is for scheme,
+/// port and path.
 pub const ADDRESS_BYTES_MAX: usize = 1024;
 
 /// Every `driver_info` key of the redfish power interface, with its description for the API.
@@ -117,7 +118,8 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
     ]
 }
 
-/// Reads the `driver_info` of a node. Checks run in Ironic's order: address, system, CA, authentication, TLS.
+/// Reads the `driver_info` of a node. Checks run in Ironic's order: address, system, CA,
+/// authentication, TLS.
 ///
 /// # Errors
 /// Ironic's text for the first key that does not fit.
@@ -165,7 +167,8 @@ fn invalid_address(node: NodeId, address: &Value) -> DriverInfoError {
     ))
 }
 
-/// Splits an address into origin and service root; `None` if it is no usable HTTP address (RFC 3986 §3).
+/// Splits an address into origin and service root; `None` if it is not a usable HTTP address (RFC
+/// 3986 §3).
 pub(super) fn parse_address(address: &str) -> Option<(String, String)> {
     if address.len() > ADDRESS_BYTES_MAX {
         return None;
@@ -254,7 +257,8 @@ const fn is_path_byte(byte: u8) -> bool {
         )
 }
 
-/// `redfish_system_id`, quoted as Python's `urllib.parse.quote` does; relative paths start at the server's root.
+/// `redfish_system_id`, quoted as Python's `urllib.parse.quote` does; relative paths start at the
+/// server's root.
 fn parse_system_id(
     node: NodeId,
     driver_info: &Map<String, Value>,
@@ -291,7 +295,8 @@ fn parse_system_id(
     }
 }
 
-/// `redfish_verify_ca`. A text with a slash counts as a path; what is there shows when a connection needs it.
+/// Parses `redfish_verify_ca`. A text with a slash counts as a path, which is only checked when a
+/// connection needs it.
 fn parse_verify_ca(
     node: NodeId,
     driver_info: &Map<String, Value>,
@@ -343,7 +348,7 @@ fn parse_auth(
     }
 }
 
-/// `redfish_tls_minimum_version`. TLS 1.1 is gone from rustls, so it asks for 1.2.
+/// Parses `redfish_tls_minimum_version`. rustls has no TLS 1.1, so `1.1` means 1.2.
 fn parse_tls_minimum(
     node: NodeId,
     driver_info: &Map<String, Value>,

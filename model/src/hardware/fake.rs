@@ -1,8 +1,9 @@
-//! Failures of the fake interfaces: a machine that does not exist cannot break, so it is told to.
+//! Fault injection for the fake interfaces.
 //!
-//! `driver_info/fake_failures` lists what fails: `power`, `adopt`, `inspect`, `tear_down`, `rescue`, `unrescue`, or a step
-//! such as `deploy.deploy`. Each word concerns the fake interface that does it and no other. The list is read when the
-//! work begins, so taking a word out of it is how the machine is mended.
+//! `driver_info/fake_failures` lists the operations that fail: `power`, `adopt`, `inspect`,
+//! `tear_down`, `rescue`, `unrescue`, or a step such as `deploy.deploy`. Each entry affects only
+//! the fake interface that performs the operation. The list is read when the work begins, so
+//! removing an entry repairs the machine.
 
 use crate::node::record::NodeRecord;
 use serde_json::Value;
@@ -10,7 +11,7 @@ use serde_json::Value;
 /// The key in `driver_info`.
 pub const FAILURES: &str = "fake_failures";
 
-/// Why the fake interface that does `what` fails at it; `None` if it does not.
+/// Returns the error message if `operation` is configured to fail on this fake interface.
 #[must_use]
 pub fn failure(node: &NodeRecord, interface: &str, what: &str) -> Option<String> {
     // Most nodes have no such key, and finding that out should not cost a parsed document.

@@ -1,8 +1,8 @@
-//! The ways to reach a machine's power.
+//! The protocols that control a machine's power.
 
 use crate::node::record::NodeRecord;
 
-/// What is behind a node's `power_interface`.
+/// The implementation behind a node's `power_interface`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PowerDriver {
     /// IPMI over LAN.

@@ -1,4 +1,5 @@
-//! The tables: every hardware type with the interfaces it supports, and the `driver_info` keys of each interface.
+//! The tables: every hardware type with the interfaces it supports, and the `driver_info` keys of
+//! each interface.
 
 use super::Slot;
 use crate::driver::{console, ipmi, redfish};
@@ -16,7 +17,7 @@ pub struct HardwareType {
 /// The hardware type without hardware.
 const FAKE: &str = "fake-hardware";
 
-/// Every hardware type baton knows. Room for more: one row and one function.
+/// All hardware types. A new type needs one row here and one function.
 pub const HARDWARE_TYPES: &[HardwareType] = &[
     HardwareType {
         name: FAKE,
@@ -63,8 +64,9 @@ impl HardwareType {
         (self.own)(slot)
     }
 
-    /// Whether a node of this type may use an interface. `fake-hardware` takes any that some type supports, so that real
-    /// interfaces can be tried beside fake ones; its own list only chooses defaults (Ironic `drivers/fake_hardware.py`).
+    /// Whether a node of this type may use an interface. `fake-hardware` takes any that some type
+    /// supports, so that real interfaces can be tried beside fake ones; its own list only chooses
+    /// defaults (Ironic `drivers/fake_hardware.py`).
     #[must_use]
     pub fn accepts(&self, slot: Slot, name: &str) -> bool {
         self.supported(slot).contains(&name)
@@ -75,7 +77,7 @@ impl HardwareType {
     }
 }
 
-/// What Ironic's `GenericHardware` gives every type.
+/// The interfaces that every type inherits from Ironic's `GenericHardware`.
 const fn generic(slot: Slot) -> &'static [&'static str] {
     match slot {
         Slot::Bios => &["no-bios"],
@@ -136,7 +138,8 @@ const fn redfish_hardware(slot: Slot) -> &'static [&'static str] {
         Slot::Power => &["redfish"],
         Slot::Raid => &["redfish", "no-raid", "agent"],
         Slot::Vendor => &["redfish", "no-vendor"],
-        // The serial ones are not in Ironic. None is the default, since a node has only one.
+        // The serial consoles are not in Ironic. `no-console` is the default, since a node has only
+        // one console.
         Slot::Console => &[
             "no-console",
             "ipmitool-socat",

@@ -1,4 +1,4 @@
-//! `GET /v1/nodes/{node}/validate`: would each interface of a node work, judged by its record alone.
+//! `GET /v1/nodes/{node}/validate`: checks each interface of a node, using only its record.
 
 use super::Slot;
 use crate::driver::console::ConsoleTarget;
@@ -45,7 +45,7 @@ impl Provided {
         self.volumes && &*node.interfaces.storage == "cinder"
     }
 
-    /// Whether baton has the networks or the volumes of this machine changed.
+    /// Whether baton manages the networks or the volumes of this machine.
     #[must_use]
     pub fn connects(self, node: &NodeRecord) -> bool {
         let has_switch = self.switches && &*node.interfaces.network == "ironic-networking";
@@ -59,12 +59,12 @@ impl Provided {
     }
 }
 
-/// The verdict on one interface.
+/// The validation result of one interface.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Validation {
-    /// It would work.
+    /// The interface is usable.
     Good,
-    /// It would not, because of this.
+    /// The interface is not usable, for this reason.
     Bad(Box<str>),
 }
 
@@ -77,10 +77,10 @@ impl Validation {
     }
 }
 
-/// Interfaces that deploy in ways that baton does not have.
+/// Deploy interfaces that baton does not implement.
 const OTHER_DEPLOYS: &[&str] = &["ansible", "anaconda", "bootc", "custom-agent"];
 
-/// Judges one interface of a node. No BMC is contacted.
+/// Validates one interface of a node without contacting the BMC.
 #[must_use]
 pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation {
     let info = || node.driver_info.to_map();
@@ -104,9 +104,9 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         (Slot::Rescue, "agent") if boots_iso(node) => iso(node, provided, true),
         (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => ramdisk(node, provided, false),
         (Slot::Inspect, "agent") if provided.unmanaged_boot && !boots_iso(node) => Validation::Good,
-        // They boot what the boot interface can boot.
+        // These interfaces only need a working boot interface.
         (Slot::Inspect | Slot::Rescue, "agent") => validate(node, Slot::Boot, provided),
-        // Its volumes are records of their own: `object::volume::check` judges them.
+        // Volumes are separate records, which `object::volume::check` validates.
         (Slot::Deploy, _) if boots_from_volume(node) => Validation::Good,
         (Slot::Storage, _) if node.interfaces.has_volumes() => Validation::Good,
         (Slot::Deploy, "direct" | "autodetect") => image(node, provided),
@@ -151,7 +151,8 @@ fn switches_secure_boot(node: &NodeRecord) -> bool {
     matches!(&*node.interfaces.management, "redfish" | "fake")
 }
 
-/// Whether the node has the traits that its instance wants (Ironic `conductor/utils.py`, `validate_instance_info_traits`).
+/// Whether the node has the traits that its instance wants (Ironic `conductor/utils.py`,
+/// `validate_instance_info_traits`).
 ///
 /// # Errors
 /// Ironic's text.
@@ -194,7 +195,7 @@ fn unsupported(node: &NodeRecord, slot: Slot) -> Validation {
     )
 }
 
-/// A boot interface that has the BMC boot an ISO image.
+/// Validates a boot interface that has the BMC boot an ISO image.
 fn iso(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
     if &*node.interfaces.boot == "redfish-https" && wanted_mode(node) != BootMode::Uefi {
         let text = format!(
@@ -209,7 +210,8 @@ fn iso(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
     }
 }
 
-/// The deploy agent needs an ISO image, or a kernel and a ramdisk (Ironic `deploy_utils.check_for_missing_params`).
+/// The deploy agent needs an ISO image, or a kernel and a ramdisk (Ironic
+/// `deploy_utils.check_for_missing_params`).
 fn ramdisk(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
     if let Some((key, url)) = named_medium(node, is_rescue) {
         let is_web = url.starts_with("http://") || url.starts_with("https://");
@@ -247,7 +249,8 @@ fn ramdisk(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation
     }
 }
 
-/// A machine that runs from a medium needs its address, and a way to boot it.
+/// Validates the `ramdisk` deploy interface, which needs the URL of an ISO image and a boot
+/// interface that can boot it.
 fn live_medium(node: &NodeRecord) -> Validation {
     let info = node.instance_info.to_map();
     let medium = info.get("boot_iso").and_then(Value::as_str);
@@ -263,14 +266,16 @@ fn live_medium(node: &NodeRecord) -> Validation {
     Validation::Bad(format!("{reason} for node {}", node.id).into())
 }
 
-/// The id of an image of Glance, if `image_source` is one: alone, as Nova writes it, or after `glance://`.
+/// The id of an image of Glance, if `image_source` is one: alone, as Nova writes it, or after
+/// `glance://`.
 #[must_use]
 pub fn glance_id(source: &str) -> Option<Uuid> {
     let id = source.strip_prefix("glance://").unwrap_or(source);
     Uuid::parse_str(id.trim()).ok()
 }
 
-/// What is known of the image without asking anybody (Ironic `deploy_utils.py` and `agent.py`).
+/// Validates the image settings without contacting any service (Ironic `deploy_utils.py` and
+/// `agent.py`).
 fn image(node: &NodeRecord, provided: Provided) -> Validation {
     let info = node.instance_info.to_map();
     let has = |key: &str| info.get(key).is_some_and(is_truthy);

@@ -1,4 +1,5 @@
-//! Hardware types and interfaces of Ironic that are named after a maker, and what serves the same machines here.
+//! Maps Ironic's vendor-specific hardware types and interfaces to their generic equivalents in
+//! baton.
 
 use super::{HardwareType, Slot};
 
@@ -12,7 +13,7 @@ pub(super) fn resolve(name: &str) -> &str {
     }
 }
 
-/// The hardware type for machines of this one.
+/// Returns the generic hardware type that serves machines of type `name`.
 #[must_use]
 pub fn general_type(name: &str) -> Option<&'static str> {
     match name {
@@ -22,7 +23,7 @@ pub fn general_type(name: &str) -> Option<&'static str> {
     }
 }
 
-/// The interface that does the same, if there is one.
+/// Returns the generic interface equivalent to `name`, if there is one.
 #[must_use]
 pub fn general_interface(slot: Slot, name: &str) -> Option<&'static str> {
     let general = match resolve(name) {
@@ -37,7 +38,7 @@ pub fn general_interface(slot: Slot, name: &str) -> Option<&'static str> {
     known_interface(slot, general)
 }
 
-/// The interface of this very name, if there is one.
+/// Returns the interface with exactly this name, if there is one.
 #[must_use]
 pub fn known_interface(slot: Slot, name: &str) -> Option<&'static str> {
     let known = super::HARDWARE_TYPES.iter();

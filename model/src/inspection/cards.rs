@@ -1,4 +1,5 @@
-//! The network cards of an inventory: their lists in `plugin_data`, and which ports the node gets and keeps.
+//! The network cards of an inventory: their lists in `plugin_data`, and which ports the node gets
+//! and keeps.
 
 use super::lldp;
 use super::options::{AddPorts, Hook, InspectionOptions, KeepPorts};
@@ -12,7 +13,7 @@ use std::sync::Arc;
 
 struct Card {
     port: FoundPort,
-    /// As `all_interfaces` has it.
+    /// The card as it appears in `all_interfaces`.
     shown: Value,
     /// Whether `add_ports` chooses it.
     is_valid: bool,
@@ -35,12 +36,13 @@ impl Card {
 pub(crate) struct Cards<'a> {
     options: &'a InspectionOptions,
     all: Vec<Card>,
-    /// Those that get a port.
+    /// The cards that get a port.
     pub(crate) added: Vec<FoundPort>,
 }
 
 impl<'a> Cards<'a> {
-    /// `connected` are those with a cable. The error is fit for `last_error`.
+    /// Parses the cards of an inventory; `connected` are the cards with a cable. The error is
+    /// suitable for `last_error`.
     pub(crate) fn of(
         options: &'a InspectionOptions,
         inventory: &Value,
@@ -58,7 +60,8 @@ impl<'a> Cards<'a> {
         for sent in listed.take(PER_NODE_MAX) {
             let name = sent["name"].as_str().unwrap_or_default();
             let collected = plugin_data.get("lldp_raw").map(|all| &all[name]);
-            // The inventory came with the token of the agent, and these without.
+            // Prefer the LLDP data in the inventory, which came with the agent's token; the
+            // collector's data did not.
             let collected = collected.filter(|_| sent["lldp"].get(0).is_none());
             let heard = |hook| {
                 let is_on = options.hooks.contains(&hook);
@@ -127,7 +130,7 @@ impl<'a> Cards<'a> {
                 KeepPorts::Added => card.is_valid,
             });
         let kept: Vec<&str> = kept.map(|card| &*card.port.mac).collect();
-        // A machine that names no card has not lost them all.
+        // An inventory without cards does not mean that all cards were removed.
         if !kept.is_empty() {
             let used = objects.iter().filter(|port| vif::vif_of(port).is_some());
             let used: Vec<Value> = used.map(|port| json!(port.id)).collect();
@@ -137,7 +140,8 @@ impl<'a> Cards<'a> {
                     || port.get("uuid").is_some_and(|id| used.contains(id))
             });
         }
-        // After a boot from virtual media there is none, and the node must still be able to boot from the network.
+        // After a boot from virtual media no card is the PXE card, and the node must still be able
+        // to boot from the network.
         let booted = self
             .all
             .iter()
@@ -181,7 +185,7 @@ fn describe(options: &InspectionOptions, card: &Card, port: &mut Map<String, Val
     if options.hooks.contains(&Hook::LocalLinkConnection) {
         ports::link(port, &card.port.link);
     }
-    // DHCP knows an InfiniBand card by it.
+    // DHCP identifies an InfiniBand card by its client id.
     if options.add_ports != AddPorts::Connected
         && let Some(id) = card.shown["client_id"].as_str()
         && let Value::Object(extra) = port.entry("extra").or_insert_with(|| json!({}))

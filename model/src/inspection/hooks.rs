@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 type Fields = Map<String, Value>;
 
-/// Most accelerators in the properties of a node, which many answers carry. The largest machines have 16, in 8 parts each.
+/// Limit of accelerators in the properties of a node, which many API responses include. The largest
+/// machines have 16, each in 8 parts.
 const ACCELERATORS_MAX: usize = 128;
 
 /// The accelerators that Ironic knows without configuration, by their device id.
@@ -22,7 +23,8 @@ const NVIDIA_GPUS: [(&str, &str); 6] = [
     ("26ba", "L20"),
 ];
 
-/// Runs those that are configured. The former inventory is among `objects`. The error is fit for `last_error`.
+/// Runs the configured hooks. `objects` contains the previous inventory. The error is suitable for
+/// `last_error`.
 pub(crate) fn run(
     options: &InspectionOptions,
     objects: &[Arc<Object>],
@@ -31,7 +33,7 @@ pub(crate) fn run(
     properties: &mut Fields,
 ) -> Result<(), String> {
     for hook in &options.hooks {
-        // An agent has a collector for them, and a BMC lists them in the inventory.
+        // An agent reports PCI devices through a collector, and a BMC in the inventory.
         let devices = items(
             plugin_data
                 .get("pci_devices")
@@ -72,7 +74,8 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Whether a device is of this kind, which has its device id under `key`. Linux writes `10de`, and Redfish `0x10DE`.
+/// Whether a device is of this kind, which has its device id under `key`. Linux writes `10de`, and
+/// Redfish `0x10DE`.
 fn is_of(device: &Value, kind: &Device, key: &str) -> bool {
     let is_same = |found: &Value, wanted: Option<&String>| {
         let both = found.as_str().zip(wanted);
@@ -153,7 +156,8 @@ fn extra_hardware(is_strict: bool, plugin_data: &mut Fields) {
     plugin_data.insert("extra".to_owned(), tree);
 }
 
-/// The serial number of the only disk that the former inspection did not see.
+/// Returns the serial number of the new disk, if exactly one was added since the previous
+/// inspection.
 fn new_disk<'a>(objects: &[Arc<Object>], inventory: &'a Value) -> Option<&'a str> {
     fn serials(inventory: &Value) -> BTreeSet<&str> {
         let serials = items(&inventory["disks"])

@@ -1,5 +1,5 @@
-//! What a switch says of itself and its port (LLDP: IEEE 802.1AB §8.5, 802.1Q annex D, 802.3 §79), under the names that Ironic has in
-//! `parsed_lldp`.
+//! Parses the LLDP data about a switch and its port (IEEE 802.1AB §8.5, 802.1Q annex D, 802.3 §79)
+//! into the fields of Ironic's `parsed_lldp`.
 
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use serde_json::{Map, Value, json};
@@ -7,14 +7,15 @@ use std::net::IpAddr;
 
 /// The length of a value has nine bits.
 const VALUE_BYTES_MAX: usize = 511;
-/// One frame of 1500 bytes has no room for more values that say something.
+/// A frame of 1500 bytes cannot hold more non-empty values.
 const VALUES_MAX: usize = 256;
 
-/// What a switch can be, from the second lowest bit upwards.
+/// The system capabilities of a switch, from the second lowest bit upwards.
 const ROLES: &str =
     "Repeater,Bridge,WLAN,Router,Telephone,DOCSIS cable device,Station only,C-Vlan,S-Vlan,TPMR";
 
-/// What a port can negotiate, from the second highest bit downwards (RFC 4836, `IANAifMauAutoNegCapBits`).
+/// The modes that a port can negotiate, from the second highest bit downwards (RFC 4836,
+/// `IANAifMauAutoNegCapBits`).
 const MODES: &str = "10BASE-T hdx,10BASE-T fdx,10BASE-T4,100BASE-TX hdx,100BASE-TX fdx,100BASE-T2 hdx,100BASE-T2 fdx,PAUSE fdx,\
     Asym PAUSE fdx,Sym PAUSE fdx,Asym and Sym PAUSE fdx,1000BASE-X hdx,1000BASE-X fdx,1000BASE-T hdx,1000BASE-T fdx";
 
@@ -29,7 +30,8 @@ const MEDIA: &str = "Unknown,AUI,10BASE-5,FOIRL,10BASE-2,10BASE-T duplex mode un
     100BASE-BX10U,100BASE-LX10,1000BASE-BX10D,1000BASE-BX10U,1000BASE-LX10,1000BASE-PX10D,1000BASE-PX10U,1000BASE-PX20D,\
     1000BASE-PX20U";
 
-/// Reads pairs of a type and a value in hexadecimal digits, as the agent sends them. Malformed ones are left out.
+/// Reads pairs of a type and a value in hexadecimal digits, as the agent sends them. Malformed ones
+/// are left out.
 pub(super) fn parse(values: &Value) -> Map<String, Value> {
     let mut switch = Switch(Map::new());
     for pair in values.as_array().into_iter().flatten().take(VALUES_MAX) {
@@ -46,7 +48,7 @@ pub(super) fn parse(values: &Value) -> Map<String, Value> {
 struct Switch(Map<String, Value>);
 
 impl Switch {
-    /// The first value counts.
+    /// Sets a field, unless it is set already.
     fn set(&mut self, name: &str, value: impl Into<Value>) {
         self.0
             .entry(format!("switch_{name}"))
@@ -135,7 +137,7 @@ fn number(bytes: &[u8]) -> Option<u16> {
     bytes.first_chunk().copied().map(u16::from_be_bytes)
 }
 
-/// As many bytes as the first one says.
+/// Returns a length-prefixed byte string.
 fn counted(bytes: &[u8]) -> Option<&[u8]> {
     let (length, rest) = bytes.split_first()?;
     rest.get(..usize::from(*length))
@@ -154,7 +156,7 @@ fn mac(bytes: &[u8]) -> Option<String> {
     )
 }
 
-/// An address after IANA's number of its family.
+/// Parses an address that is prefixed by its IANA address family number.
 fn address(bytes: &[u8]) -> Option<String> {
     match bytes {
         [1, rest @ ..] => Some(IpAddr::from(*rest.first_chunk::<4>()?).to_string()),

@@ -1,6 +1,8 @@
-//! What an inspection makes of the report of a machine before inspection rules see it: the job of Ironic's inspection hooks.
+//! Processes a machine's inspection data before inspection rules run, like Ironic's inspection
+//! hooks.
 //!
-//! Reports are untrusted. What cannot be understood is left out, and `node::inspected` limits the size of the result.
+//! The data are untrusted. Malformed parts are skipped, and `node::inspected` limits the size of
+//! the result.
 
 pub(crate) mod cards;
 pub(crate) mod hooks;

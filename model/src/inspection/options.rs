@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 /// A kind of PCI device, with the keys that Ironic has for it.
 pub type Device = BTreeMap<String, String>;
 
-/// See the module.
+/// The options of the `[inspector]` section.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct InspectionOptions {
     /// `hooks`
@@ -49,7 +49,7 @@ pub enum Hook {
     ExtraHardware,
     /// The one new disk becomes the root device.
     RaidDevice,
-    /// What switches say of themselves, in readable form.
+    /// Parses LLDP data into `parsed_lldp`.
     ParseLldp,
     /// `local_link_connection` of ports, also from the collector `lldp`.
     LocalLinkConnection,
@@ -72,27 +72,27 @@ pub enum Hook {
 /// Which network cards get a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum AddPorts {
-    /// Those with a cable; all if none has one.
+    /// Cards with a cable; all cards if none has one.
     #[default]
     Connected,
-    /// All.
+    /// All cards.
     All,
-    /// Those with an IP address.
+    /// Cards with an IP address.
     Active,
-    /// The one that the machine has booted from; all if that is not known.
+    /// The card that the machine has booted from; all cards if that is not known.
     Pxe,
-    /// None.
+    /// No card.
     Disabled,
 }
 
 /// Which ports a node keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum KeepPorts {
-    /// All.
+    /// All ports.
     #[default]
     All,
-    /// Those whose card is in the machine.
+    /// Ports whose card is in the machine.
     Present,
-    /// Those that [`AddPorts`] chooses.
+    /// Ports whose card [`AddPorts`] selects.
     Added,
 }

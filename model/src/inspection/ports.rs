@@ -46,7 +46,7 @@ impl Ports {
             .ok_or_else(|| format!("the node has no port {id:.64}"))
     }
 
-    /// What has changed. The error is fit for `last_error`.
+    /// Returns the edits for the changed ports. The error is suitable for `last_error`.
     pub(crate) fn edits(&self) -> Result<Vec<PortEdit>, String> {
         let changed = self.before.iter();
         let changed = changed.filter(|(mac, before)| self.now.get(*mac) != Some(*before));
@@ -64,7 +64,7 @@ impl Ports {
     }
 }
 
-/// Notes where the cable of a port leads, unless that is known.
+/// Sets the `local_link_connection` of a port, unless it has one already.
 pub(super) fn link(port: &mut Fields, link: &Json) {
     let known = port.get(LINK).and_then(Value::as_object);
     if !link.is_empty() && known.is_none_or(Map::is_empty) {
@@ -95,7 +95,8 @@ fn difference(before: &Fields, now: &Fields) -> Result<Json, String> {
     Ok(Json::from_map(&changed))
 }
 
-/// Whether an inspection may give a field this value; null removes it. The lengths are those of the API.
+/// Whether an inspection may give a field this value; null removes it. The lengths are those of the
+/// API.
 pub(crate) fn check_field(name: &str, value: &Value) -> Result<(), String> {
     let text = |max: usize| {
         let length = value.as_str().map_or(0, |text| text.chars().count());

@@ -1,7 +1,8 @@
-//! What a running inspection has stored: one object of [`Kind::Report`], which the API never shows.
+//! The stored data of a running inspection: one object of [`Kind::Report`], which the API never
+//! shows.
 //!
-//! The agent sends the data of its collectors once, to any conductor, and cannot be asked for them later. `apply` deletes the
-//! object when the machine is booted again or the inspection ends.
+//! The agent sends the data of its collectors once, to any conductor, and they cannot be requested
+//! again. `apply` deletes the object when the machine is booted again or the inspection ends.
 
 use crate::json::Json;
 use crate::machine::WebCall;
@@ -15,23 +16,23 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::sync::Arc;
 
-/// See the module.
+/// The body of a `Kind::Report` object.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Report {
-    /// What the agent has sent besides its inventory and logs.
+    /// The data that the agent sent besides its inventory and logs.
     pub(crate) collected: Json,
     /// Another report of the same boot was different, so one of them is not the agent's.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_conflict: bool,
-    /// What rules want called, now that the findings are stored.
+    /// The `api-call` requests of rules, to be sent after the findings are stored.
     pub(crate) calls: Vec<WebCall>,
-    /// What they change of the node after these calls.
+    /// The edits that rules make to the node after these requests.
     pub(crate) decided: Vec<NodeEdit>,
 }
 
 impl Report {
-    /// The one among these objects; empty if there is none.
+    /// Returns the report among `objects`, or an empty one.
     pub(crate) fn among(objects: &[Arc<Object>]) -> Self {
         let found = objects.iter().find(|object| object.kind == Kind::Report);
         found
@@ -45,7 +46,8 @@ impl Report {
     }
 }
 
-/// What is kept of the data of collectors: all, or an error as the agent reports one. `None` stands for data that were not read.
+/// Returns the collector data to store: all of them, or an error in the agent's format if they are
+/// too large or unreadable (`None`).
 #[must_use]
 pub fn kept(collected: Option<Map<String, Value>>) -> Json {
     let all = collected.as_ref().map(Json::from_map);
@@ -68,8 +70,9 @@ pub const fn is_inspected(node: &NodeRecord) -> bool {
     )
 }
 
-/// The body of a node's report once these data have come; `None` if they change nothing. The agent sends them before it has a
-/// token, so nobody knows which of two different ones are its own. Later ones are ignored.
+/// Returns the body of a node's report after receiving `collected`; `None` if nothing changes. The
+/// agent sends these data before it has a token, so of two different reports neither is known to be
+/// genuine. Later reports are ignored.
 #[must_use]
 pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Option<Json> {
     Ramdisk::of(node).filter(|ramdisk| is_inspected(node) && ramdisk.url.is_none())?;
@@ -91,13 +94,14 @@ pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Optio
     Some(report.body())
 }
 
-/// Whether this change of a node ends the use of its report.
+/// Whether this change of a node makes its report outdated.
 pub(crate) fn is_outdated(old: &NodeRecord, new: &NodeRecord) -> bool {
     let boot = |node| Ramdisk::of(node).map(|ramdisk| ramdisk.files_token().to_owned());
     !is_inspected(new) || (boot(new).is_some() && boot(new) != boot(old))
 }
 
-/// All objects that the inspection of this node reads: rules, ports, the former inventory and the report.
+/// All objects that the inspection of this node reads: rules, ports, the former inventory and the
+/// report.
 #[must_use]
 pub fn inputs(objects: &Objects, node: &NodeRecord) -> Vec<Arc<Object>> {
     let own = [Kind::Port, Kind::Inventory, Kind::Report].into_iter();

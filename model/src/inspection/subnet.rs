@@ -5,7 +5,7 @@ use std::net::IpAddr;
 /// Whether an address is in a network such as `10.0.0.0/8`.
 ///
 /// # Errors
-/// Which of the two cannot be read.
+/// The address or the network is malformed.
 pub fn is_in(address: &str, network: &str) -> Result<bool, String> {
     let parse = |text: &str| {
         let address: Result<IpAddr, _> = text.trim().parse();

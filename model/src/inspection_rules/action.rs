@@ -8,7 +8,7 @@ use crate::inspection::ports::check_field;
 use crate::node::boot::set_capability;
 use serde_json::{Map, Value};
 
-/// The actions and what each is given, in the order in which older rules list it.
+/// The actions with their required arguments, in the positional order that older rules use.
 const ACTIONS: &[(&str, &[&str])] = &[
     ("fail", &["msg"]),
     ("log", &["msg"]),
@@ -36,10 +36,10 @@ fn optional(action: &Value) -> &'static [&'static str] {
     }
 }
 
-/// Whether an action can be carried out.
+/// Validates an action.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Describes why the action is invalid.
 pub fn check(action: &Value) -> Result<(), String> {
     let (op, arguments) = arguments(action, ACTIONS, optional(action))?;
     if op == "api-call" {
@@ -52,7 +52,8 @@ pub fn check(action: &Value) -> Result<(), String> {
             if op.ends_with("-port-attribute") {
                 return check_field(field, &Value::Null);
             }
-            // Rules made for Ironic set it for machines that it has discovered; the same driver again changes nothing.
+            // Rules written for Ironic set `driver` on discovered machines; setting the same driver
+            // again changes nothing.
             if field == "driver" {
                 return Ok(());
             }
@@ -69,17 +70,17 @@ pub fn check(action: &Value) -> Result<(), String> {
     }
 }
 
-/// `/properties/rack` and `properties.rack` are the same place.
+/// Splits a path into segments. `/properties/rack` and `properties.rack` are equivalent.
 fn steps(path: &str) -> Vec<&str> {
     path.split(['/', '.'])
         .filter(|step| !step.is_empty())
         .collect()
 }
 
-/// Carries an action out, for each item if it is repeated.
+/// Executes an action, once per item if it has a loop.
 ///
 /// # Errors
-/// Why it cannot be done, or what the rule wants the inspection to fail with.
+/// The reason why the action failed, or the message of a `fail` action.
 pub(super) fn take(action: &Value, subject: &mut Subject) -> Result<(), String> {
     let Some(items) = items(action, &subject.view(), &subject.left)? else {
         return take_once(action, subject, None);
@@ -166,7 +167,7 @@ fn object() -> Value {
     Value::Object(Map::new())
 }
 
-/// The object that holds the last step of a path, made where it is missing; and that step.
+/// Returns the parent object of a path, creating it if missing, and the last segment.
 fn holder<'a, 'p>(
     map: &'a mut Map<String, Value>,
     path: &'p str,
@@ -214,7 +215,7 @@ fn extend(
 fn remove(map: &mut Map<String, Value>, path: &str) -> Result<(), String> {
     let (holder, last) = holder(map, path)?;
     match steps(path)[..] {
-        // A field of the node stays, and is empty.
+        // A top-level field of the node is set to null instead of being removed.
         [field] if holder.contains_key("uuid") => holder.insert(field.to_owned(), Value::Null),
         _ => holder.remove(last),
     };

@@ -1,16 +1,18 @@
-//! The action `api-call`. It only notes the request; the inspection sends it when its findings are stored.
+//! The action `api-call`. It only records the request, which the inspection sends after storing its
+//! findings.
 
 use super::template::fill_url;
 use crate::machine::WebCall;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
-/// Most requests of one inspection. With [`TIMEOUT_SECONDS_MAX`], they keep the node locked for eight minutes at worst.
+/// Most requests of one inspection. With [`TIMEOUT_SECONDS_MAX`], they keep the node locked for
+/// eight minutes at worst.
 pub(super) const CALLS_MAX: usize = 8;
 const TIMEOUT_SECONDS_MAX: f64 = 60.0;
 /// Ironic's default.
 const TIMEOUT_SECONDS: f64 = 5.0;
-/// What common web servers take as the head of a request.
+/// The limit of common web servers for the head of a request.
 const REQUEST_BYTES_MAX: usize = 8 << 10;
 
 /// The optional arguments, in Ironic's order. The last two have no effect: a request is sent once.
@@ -29,7 +31,7 @@ pub(super) fn read(
     let url = given("url").and_then(Value::as_str).unwrap_or_default();
     let rest = url.strip_prefix("https://").or(url.strip_prefix("http://"));
     let host = rest.and_then(|rest| rest.split(['/', '?']).next());
-    // Otherwise a machine could choose whom the conductor calls.
+    // Otherwise a machine could choose the host that the conductor calls.
     if host.is_none_or(|host| host.is_empty() || host.contains('{')) {
         return Err(
             "the 'url' of 'api-call' must begin with http:// or https:// and a fixed host"

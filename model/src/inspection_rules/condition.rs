@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use std::cell::Cell;
 use std::cmp::Ordering;
 
-/// The operators and what each is given, in the order in which older rules list it.
+/// The operators with their required arguments, in the positional order that older rules use.
 const OPERATORS: &[(&str, &[&str])] = &[
     ("eq", &["values"]),
     ("lt", &["values"]),
@@ -22,10 +22,10 @@ const OPERATORS: &[(&str, &[&str])] = &[
     ("is-false", &["value"]),
 ];
 
-/// The arguments of an operation by their names.
+/// Returns the name of an operation and its arguments by name.
 ///
 /// # Errors
-/// Which one is missing, or unknown.
+/// The operation is unknown, or an argument is missing or unknown.
 pub(super) fn arguments(
     operation: &Value,
     known: &[(&str, &[&str])],
@@ -37,7 +37,7 @@ pub(super) fn arguments(
     let (_, names) = names.ok_or_else(|| format!("the operation '{op}' is not known"))?;
     let given = match &operation["args"] {
         Value::Object(map) => map.clone(),
-        // All that is compared, or one argument after the other.
+        // A list holds either the values to compare, or positional arguments.
         Value::Array(list) if **names == ["values"] && !list.iter().any(Value::is_array) => {
             Map::from_iter([("values".to_owned(), Value::Array(list.clone()))])
         }
@@ -57,10 +57,10 @@ pub(super) fn arguments(
     Ok((bare.to_owned(), given))
 }
 
-/// Whether a condition can be understood.
+/// Validates a condition.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Describes why the condition is invalid.
 pub fn check(condition: &Value) -> Result<(), String> {
     let (_, arguments) = arguments(condition, OPERATORS, &["force_strings"])?;
     match arguments.get("regex").and_then(Value::as_str) {
@@ -73,10 +73,10 @@ fn regex(text: &str) -> Result<Regex, String> {
     Regex::new(text).map_err(|error| format!("'{text}' is no regular expression: {error}"))
 }
 
-/// Whether a condition holds for what is in `view`.
+/// Whether a condition holds for the data in `view`.
 ///
 /// # Errors
-/// What cannot be understood or compared.
+/// The condition is malformed, or its values cannot be compared.
 pub(super) fn holds(condition: &Value, view: &Map<String, Value>) -> Result<bool, String> {
     let items = match items(condition, view, &Cell::new(INSERTED_BYTES_MAX)) {
         Ok(Some(items)) => items,
@@ -91,12 +91,12 @@ pub(super) fn holds(condition: &Value, view: &Map<String, Value>) -> Result<bool
     match condition["multiple"].as_str().unwrap_or("any") {
         "all" => each.try_fold(true, |all, one| Ok(all && one?)),
         "last" => each.next_back().unwrap_or(Ok(false)),
-        // The first that holds.
+        // True as soon as one item matches.
         _ => each.try_fold(false, |any, one| Ok(any || one?)),
     }
 }
 
-/// What an operation is repeated for, if it is.
+/// Returns the items of an operation's `loop`, if it has one.
 pub(super) fn items(
     operation: &Value,
     view: &Map<String, Value>,
@@ -117,13 +117,13 @@ fn holds_once(condition: &Value, view: &Map<String, Value>) -> Result<bool, Stri
         .as_str()
         .is_some_and(|op| op.starts_with('!'));
     let is_about_absence = matches!(&*op, "is-empty" | "is-none" | "is-true" | "is-false");
-    // An expression has brackets of its own.
+    // A regular expression is not a template: its braces are its own syntax.
     for (_, argument) in arguments.iter_mut().filter(|(name, _)| *name != "regex") {
         *argument = match fill(argument, view, &Cell::new(INSERTED_BYTES_MAX)) {
             Ok(filled) => filled,
-            // What is not there is empty, and none.
+            // A missing value counts as null.
             Err(_) if is_about_absence => Value::Null,
-            // And it is equal to nothing.
+            // Any other operator is false for a missing value.
             Err(_) => return Ok(is_turned),
         };
     }
@@ -159,7 +159,7 @@ fn holds_once(condition: &Value, view: &Map<String, Value>) -> Result<bool, Stri
     Ok(result != is_turned)
 }
 
-/// Numbers by their size, also where one is written as a text; all else by its words.
+/// Compares numerically if both values are numbers or numeric strings, and otherwise as text.
 fn compare(one: &Value, other: &Value) -> Ordering {
     let number = |value: &Value| match value {
         Value::Number(number) => number.as_f64(),

@@ -1,8 +1,9 @@
-//! Inspection rules: what users want done with the findings of an inspection (`/v1/inspection_rules`).
+//! Inspection rules: user-defined processing of the findings of an inspection
+//! (`/v1/inspection_rules`).
 //!
-//! A rule has conditions and actions. Both may use what is known of the machine: `{inventory[cpu][count]}`, `{node.name}`,
-//! `{plugin_data.rules}`, and `{item}` in a loop. The rule with the highest priority comes first, and each sees what the ones
-//! before it have done.
+//! A rule has conditions and actions. Both may use placeholders for data of the machine:
+//! `{inventory[cpu][count]}`, `{node.name}`, `{plugin_data.rules}`, and `{item}` in a loop. Rules
+//! run in order of descending priority, and each sees the changes of the earlier ones.
 
 mod action;
 mod call;
@@ -26,20 +27,21 @@ use std::sync::Arc;
 pub use action::check as check_action;
 pub use condition::check as check_condition;
 
-/// How large the fields that rules change may be in the end. They could otherwise grow with each inspection, beyond what fits
-/// into one change of the state.
+/// How large the fields that rules change may be in the end. They could otherwise grow with each
+/// inspection, beyond what fits into one change of the state.
 const CHANGED_BYTES_MAX: usize = 256 << 10;
 
-/// What rules have decided.
+/// The result of applying the inspection rules.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// What they have changed of the node.
+    /// The changes to the node.
     pub edits: Vec<NodeEdit>,
-    /// What they, and the hooks before them, have changed of its ports.
+    /// The changes to the node's ports, by rules and by the hooks before them.
     pub port_edits: Vec<PortEdit>,
-    /// The requests that they ask for.
+    /// The `api-call` requests to send.
     pub calls: Vec<WebCall>,
-    /// What is kept beside the inventory: with the rules that applied, so that everybody can see which one changed what.
+    /// The data stored beside the inventory. They list the rules that matched, so that users can
+    /// trace the changes.
     pub plugin_data: Map<String, Value>,
 }
 
@@ -51,7 +53,7 @@ struct Subject {
     calls: Vec<WebCall>,
     inventory: Value,
     plugin_data: Map<String, Value>,
-    /// What actions of type `log` have said.
+    /// The messages of `log` actions.
     log: Vec<String>,
     /// How many bytes actions may still insert.
     left: Cell<usize>,
@@ -68,7 +70,7 @@ impl Subject {
             "uuid": node.id,
             "name": node.name,
             "driver": node.driver,
-            // Masked, to tell a password that a rule sets from the stored one.
+            // Masked, to distinguish a password that a rule sets from the stored one.
             "driver_info": masked(&node.driver_info, Audience::Automation),
             "properties": object(&node.properties),
             "instance_info": object(&node.instance_info),
@@ -95,7 +97,8 @@ impl Subject {
         }
     }
 
-    /// What rules may read: no passwords, which an action could carry elsewhere.
+    /// Returns the data that rules may read. Passwords are masked, because an action could leak
+    /// them.
     fn view(&self) -> Map<String, Value> {
         let mut node = Value::Object(self.node.clone());
         mask(&mut node, Audience::Automation);
@@ -110,7 +113,7 @@ impl Subject {
     }
 }
 
-/// What `driver_info` becomes if rules have made `edited` of its masked form.
+/// Returns the new `driver_info`, given the masked form that rules have `edited`.
 fn driver_info(node: &NodeRecord, edited: &Value) -> Value {
     let stored = node.driver_info.to_map();
     let mut new = edited.clone();
@@ -158,11 +161,11 @@ fn edit(name: &str, value: &Value) -> Result<NodeEdit, String> {
     })
 }
 
-/// Applies the rules among `objects` to a node that was inspected. `node` has the properties that the inspection found, and
-/// `plugin_data` is what else is known.
+/// Applies the rules among `objects` to an inspected node. `node` has the properties that the
+/// inspection found, and `plugin_data` the other findings.
 ///
 /// # Errors
-/// Why the inspection has failed: a rule wants that, or cannot be carried out.
+/// A rule has failed the inspection, or cannot be executed.
 pub(crate) fn apply(
     objects: &[Arc<Object>],
     node: &NodeRecord,

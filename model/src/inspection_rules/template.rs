@@ -1,17 +1,17 @@
-//! Texts with places for what is known of a machine, such as `rack-{node.properties[rack]}`.
+//! Templates with placeholders for data of a machine, such as `rack-{node.properties[rack]}`.
 
 use serde_json::{Map, Value};
 use std::cell::Cell;
 
-/// How much the rules of one inspection may insert. They can repeat what they have made themselves, so a few of them could
-/// fill the memory.
+/// Limit of bytes that the rules of one inspection may insert. Rules can insert their own output
+/// again, so a few of them could exhaust the memory.
 pub(super) const INSERTED_BYTES_MAX: usize = 256 << 10;
 
-/// Fills the places in every text of `value`. A text that is one place only becomes what stands there, also a number or a
-/// list. `left` is how many bytes may still be inserted.
+/// Fills the placeholders in every string of `value`. A string that is a single placeholder becomes
+/// the value itself, even a number or a list. `left` is how many bytes may still be inserted.
 ///
 /// # Errors
-/// Which place has nothing to stand there, or that it is too much.
+/// A placeholder has no value, or the limit is exceeded.
 pub(super) fn fill(
     value: &Value,
     view: &Map<String, Value>,
@@ -33,7 +33,8 @@ pub(super) fn fill(
     })
 }
 
-/// Fills the places behind the host of a URL. What is inserted is percent-encoded, so it adds no parameter and no part to the path.
+/// Fills the placeholders after the host of a URL. Values are percent-encoded, so they cannot add
+/// parameters or path segments.
 pub(super) fn fill_url(url: &str, view: &Map<String, Value>) -> Result<String, String> {
     let filled = fill_text(url, view, &Cell::new(INSERTED_BYTES_MAX), |shown| {
         let is_dot_segment = shown == "." || shown == "..";
@@ -101,7 +102,7 @@ fn parts(place: &str) -> impl Iterator<Item = &str> {
     place.split(['.', '[', ']']).filter(|part| !part.is_empty())
 }
 
-/// What `inventory[disks][0].size` stands for.
+/// Returns the value of a placeholder such as `inventory[disks][0].size`.
 fn find<'a>(place: &str, view: &'a Map<String, Value>) -> Option<&'a Value> {
     let mut parts = parts(place);
     let first = view.get(parts.next()?)?;

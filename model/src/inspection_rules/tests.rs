@@ -38,7 +38,7 @@ fn applied(rules: &[Value]) -> Result<Outcome, String> {
     )
 }
 
-/// What one condition says.
+/// Evaluates one condition.
 fn says(condition: Value) -> Result<bool, String> {
     let rule = json!({"conditions": [condition], "actions": [{"op": "fail", "args": {"msg": "it holds"}}]});
     match applied(&[rule]) {
@@ -150,7 +150,7 @@ fn each_operator_says_what_it_does_in_ironic() {
             json!({"op": "matches", "args": {"value": "{inventory[cpu][count]}", "regex": "[0-9]{2}"}}),
             true,
         ),
-        // A machine that lacks something is not one of those that the rule is for.
+        // A rule does not match a machine that lacks the value.
         (
             json!({"op": "eq", "args": ["{inventory[gpu][name]}", "H100"]}),
             false,
@@ -215,7 +215,7 @@ fn what_cannot_be_done_fails_with_the_rule_and_the_reason() {
         extra("/extra/word", "pa}s{s}{1}"),
         r#"{"word":"pa}s{s}{1}"}"#
     );
-    // Each action doubles what the one before has made.
+    // Each action doubles the output of the previous one.
     let twice = json!({"op": "set-plugin-data", "args": {"path": "a", "value": "{plugin_data[a]}{plugin_data[a]}"}});
     let mut actions =
         vec![json!({"op": "set-plugin-data", "args": {"path": "a", "value": "abcd"}})];

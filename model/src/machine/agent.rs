@@ -1,4 +1,4 @@
-//! The deploy agent: a program in a ramdisk that works inside the machine, and what it can be told.
+//! Requests to the deploy agent, the program in a ramdisk that works inside the machine.
 
 use super::job::FirmwareSource;
 use crate::json::Json;
@@ -23,7 +23,7 @@ impl Flow {
     /// Every flow.
     pub const ALL: [Self; 3] = [Self::Clean, Self::Deploy, Self::Service];
 
-    /// The word in field names, messages, and commands of the agent.
+    /// Returns the name used in field names, messages, and commands of the agent.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -34,21 +34,23 @@ impl Flow {
     }
 }
 
-/// What is done inside a machine, or for it. All of it may be asked for again: what was begun is not begun a second time, and
-/// the answer tells how it goes. So a new owner goes on where the former one was.
+/// An operation inside a machine, or on its behalf. The calls are idempotent: repeating one does
+/// not start it again, but returns its progress. A new owner can therefore continue where the
+/// previous one stopped.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum AgentCall {
     /// Have the image of the instance ready, before the machine is touched.
     PrepareImage,
-    /// Tell what the machine is made of.
+    /// Return the hardware inventory.
     ReadInventory,
-    /// Let a user log in with the rescue password of the node. The agent ends then, and the ramdisk stays.
+    /// Let a user log in with the rescue password of the node. The agent ends then, and the ramdisk
+    /// stays.
     Rescue,
-    /// Tell which steps there are.
+    /// List the available steps.
     ListSteps(Flow),
     /// Carry out a step.
     RunStep {
-        /// Which list it is from.
+        /// The flow that the step belongs to.
         flow: Flow,
         /// How many steps the agent has carried out since it was started, without this one.
         number: u32,
@@ -62,17 +64,18 @@ pub enum AgentCall {
     /// Connect the machine to other networks, and to the volumes of its instance.
     #[serde(serialize_with = "Since::<2>::variant")]
     Connect(Network),
-    /// Tell in which physical networks this VIF can be used, if it is for this tenant. It changes nothing.
+    /// Return the physical networks in which this VIF can be used, if the tenant may use it.
+    /// Changes nothing.
     #[serde(serialize_with = "Since::<2>::variant")]
     FindVif(Box<(Box<str>, Tenant)>),
     /// Fetch and check firmware, so that the BMC can get it from this conductor.
     #[serde(serialize_with = "Since::<2>::variant")]
     PrepareFirmware(FirmwareSource),
-    /// Send the request of an inspection rule. Unlike the others, it is done each time that it is asked for.
+    /// Send the request of an inspection rule. Unlike the other calls, this one is not idempotent.
     #[serde(serialize_with = "Since::<2>::variant")]
     CallWeb(Box<WebCall>),
-    /// End the API of the agent, in a machine that is not switched off before it enters the networks
-    /// of its instance. An agent that is gone already is no error.
+    /// End the API of the agent, in a machine that is not switched off before it enters the
+    /// networks of its instance. An agent that is gone already is no error.
     #[serde(serialize_with = "Since::<3>::unit_variant")]
     LockDown,
 }
@@ -80,11 +83,11 @@ pub enum AgentCall {
 /// A GET request that an inspection rule asks for. Its address and headers may be secret.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WebCall {
-    /// Where it goes.
+    /// The URL to request.
     pub url: Box<str>,
     /// Its headers.
     pub headers: BTreeMap<String, String>,
-    /// How long the answer may take.
+    /// The timeout for the response.
     pub timeout: Duration,
 }
 
@@ -94,19 +97,19 @@ impl fmt::Debug for WebCall {
     }
 }
 
-/// To whose networks a machine is connected.
+/// The networks that a machine is connected to.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Network {
-    /// That of the deploy agent, for the work that the node is in.
+    /// The network of the deploy agent for the node's current work.
     Ramdisk,
-    /// Those of the instance.
+    /// The networks of the instance.
     Instance,
-    /// None.
+    /// No network.
     Nothing,
 }
 
 impl AgentCall {
-    /// The words of errors and logs.
+    /// Returns the name of the operation, for errors and logs.
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {
@@ -130,47 +133,47 @@ impl AgentCall {
 pub struct AgentSteps {
     /// Each as the agent describes it: `interface`, `step`, `priority`, `abortable`, `argsinfo`.
     pub steps: Vec<Json>,
-    /// Which parts of the agent offer them; goes back with each step.
+    /// The versions of the agent's hardware managers; sent back with each step.
     pub version: Json,
 }
 
-/// Why something inside a machine was not done, or not yet.
+/// The error of an `AgentCall`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct AgentFailure {
     /// For `last_error`.
     pub text: Box<str>,
-    /// To ask again would end the same way.
+    /// Whether a retry would fail the same way.
     pub is_final: bool,
 }
 
 impl AgentFailure {
-    /// Another attempt may succeed.
+    /// Creates a transient failure: a retry may succeed.
     pub fn later(text: impl Into<Box<str>>) -> Self {
         let (text, is_final) = (text.into(), false);
         Self { text, is_final }
     }
 
-    /// Another attempt would end the same way.
+    /// Creates a permanent failure: a retry would fail the same way.
     pub fn never(text: impl Into<Box<str>>) -> Self {
         let (text, is_final) = (text.into(), true);
         Self { text, is_final }
     }
 }
 
-/// For whom baton uses an image, a port or a volume: the projects that it may belong to, or none if it may belong to any. baton's own login sees
-/// those of all projects.
+/// The projects whose images, ports or volumes baton may use for a request; empty means all
+/// projects. baton's own login has access to all projects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tenant(pub Vec<Box<str>>);
 
 impl Tenant {
-    /// One that may use only what is public: no project has an empty id.
+    /// Returns a tenant that may use only public resources: no project has an empty id.
     #[must_use]
     pub fn nobody() -> Self {
         Self(vec!["".into()])
     }
 
-    /// Whether it may use what belongs to this project.
+    /// Whether this tenant may use the resources of `project`.
     #[must_use]
     pub fn may_use(&self, project: Option<&str>) -> bool {
         let project = project.filter(|project| !project.is_empty());

@@ -1,4 +1,4 @@
-//! What a machine can answer.
+//! The responses to calls.
 
 use super::agent::AgentSteps;
 use super::bios_registry::BiosRegistry;
@@ -14,81 +14,85 @@ use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
 
-/// The good end of a [`Call`](super::Call).
+/// The successful result of a [`Call`](super::Call).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Answer {
-    /// To `ReadPower`.
+    /// Response to `ReadPower`.
     Power(PowerRead),
-    /// To `Identify`.
+    /// Response to `Identify`.
     Identity(BmcIdentity),
-    /// To `ReadBoot`.
+    /// Response to `ReadBoot`.
     Boot(BootState),
-    /// To `ReadFirmware`.
+    /// Response to `ReadFirmware`.
     Firmware(Findings),
-    /// To `ReadInventory`.
+    /// Response to `ReadInventory`.
     Inventory(Box<Inventory>),
-    /// To `ReadIndicators`.
+    /// Response to `ReadIndicators`.
     Indicators(Vec<Indicator>),
-    /// To `ReadSubscriptions`: each by its id, with the fields that a client may see.
+    /// Response to `ReadSubscriptions`: the subscriptions by id, with the fields that a client may
+    /// see.
     Subscriptions(Json),
-    /// To `Agent`: it is being done. What is known of it. To `ReadBiosRegistry`: why it has to be asked for again later.
+    /// Response to `Agent`: the operation is still running, with this progress text. Response to
+    /// `ReadBiosRegistry`: the reason to retry later.
     Running(Box<str>),
-    /// To `Agent`, with `ListSteps`.
+    /// Response to `Agent` with `ListSteps`.
     Steps(AgentSteps),
-    /// To `Agent`, with a step that has changed RAID volumes: which there are now.
+    /// Response to `Agent` with a step that changed RAID volumes: the current volumes.
     Raid(Json),
-    /// To `Agent`: it is done. To `Send`: the BMC accepted the command. Its effect is still to be read. To `EndSession`: the BMC knows no such
-    /// session (any more).
+    /// Response to `Agent`: the operation has finished. To `Send`: the BMC accepted the command,
+    /// but its effect is not confirmed yet. To `EndSession`: the BMC session does not exist (any
+    /// more).
     Done,
-    /// To `ReadResource`: what the BMC answered; empty if it has no such resource.
+    /// Response to `ReadResource`: the BMC's document; empty if there is no such resource.
     #[serde(serialize_with = "Since::<2>::variant")]
     Resource(Json),
-    /// To `Agent`, with `FindVif`.
+    /// Response to `Agent` with `FindVif`.
     #[serde(serialize_with = "Since::<2>::variant")]
     PhysicalNetworks(Vec<Box<str>>),
-    /// To `ReadSensors`, from the BMC: what this one source tells.
+    /// The BMC's response to `ReadSensors`: the readings of one source.
     #[serde(serialize_with = "Since::<2>::variant")]
     SensorPart(SensorPart),
-    /// To `ReadSensors`, from the conductor of the node: what all sources have told.
+    /// The conductor's response to `ReadSensors`: the readings of all sources.
     #[serde(serialize_with = "Since::<2>::variant")]
     Sensors(Box<SensorReport>),
-    /// To `Send`, with a job.
+    /// Response to `Send` with a job.
     #[serde(serialize_with = "Since::<2>::variant")]
     Receipt(Receipt),
-    /// To `ReadTask`.
+    /// Response to `ReadTask`.
     #[serde(serialize_with = "Since::<2>::variant")]
     Task(Task),
-    /// To `ReadStorage`.
+    /// Response to `ReadStorage`.
     #[serde(serialize_with = "Since::<2>::variant")]
     Storage(Vec<Controller>),
-    /// To `Agent`, with `PrepareFirmware`.
+    /// Response to `Agent` with `PrepareFirmware`.
     #[serde(serialize_with = "Since::<2>::variant")]
     FirmwareFile(FirmwareFile),
-    /// To `ReadMedia`: each drive as the API shows it.
+    /// Response to `ReadMedia`: each drive as the API shows it.
     #[serde(serialize_with = "Since::<2>::variant")]
     Media(Vec<Json>),
-    /// To `ReadLog`.
+    /// Response to `ReadLog`.
     #[serde(serialize_with = "Since::<2>::variant")]
     LogPart(Box<LogPart>),
-    /// To `ReadBiosRegistry`: `None` if the BMC has none that can be read.
+    /// Response to `ReadBiosRegistry`: `None` if the BMC has no readable registry.
     #[serde(serialize_with = "Since::<2>::variant")]
     BiosRegistry(Option<BiosRegistry>),
 }
 
-/// What a read of the power state tells.
+/// The result of reading the power state.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PowerRead {
     /// The power state.
     pub power: PowerReading,
-    /// The session that is open with the BMC after the read, if it is known: the one that a command would leave in.
+    /// The BMC session that is open after the read, if known. A following command would be sent in
+    /// it.
     pub session: Option<BmcSession>,
-    /// The health of the machine, if the same answer tells it.
+    /// The health of the machine, if the same response contains it.
     #[serde(with = "Since::<2>")]
     pub health: Option<Health>,
 }
 
 impl PowerRead {
-    /// A read that says nothing of health.
+    /// Creates a result without health.
     #[must_use]
     pub const fn new(power: PowerReading, session: Option<BmcSession>) -> Self {
         Self {
@@ -99,10 +103,11 @@ impl PowerRead {
     }
 }
 
-/// What a BMC says about itself.
+/// The vendor, model and firmware version of a BMC.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct BmcIdentity {
-    /// Who made it, as Ironic records it: the name in ipmitool's table, or the system's `Manufacturer`.
+    /// The vendor, as Ironic records it: the name in ipmitool's table, or the system's
+    /// `Manufacturer`.
     pub vendor: Option<Box<str>>,
     /// Model or device id.
     pub model: Option<Box<str>>,
@@ -110,14 +115,15 @@ pub struct BmcIdentity {
     pub firmware: Option<Box<str>>,
 }
 
-/// What a BMC says about the firmware of its machine: objects by name, with the fields that the API shows.
+/// The BIOS settings and firmware components that a BMC reports, by name, with the fields that the
+/// API shows.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Findings {
     /// BIOS settings; `None` if it has none to show.
     pub bios: Option<Json>,
-    /// The BMC says that a reset of the settings waits for the machine to start.
+    /// Whether a reset of the settings is pending until the machine starts.
     pub reset_pending: bool,
-    /// Firmware components; `None` if it tells of none.
+    /// Firmware components; `None` if the BMC reports none.
     pub firmware: Option<Json>,
 }
 
@@ -126,7 +132,8 @@ pub struct Findings {
 pub struct FoundPort {
     /// Its MAC address in lower case.
     pub mac: Box<str>,
-    /// The port of the switch that its cable leads to, as `local_link_connection`; empty if that is not known.
+    /// The port of the switch that its cable leads to, as `local_link_connection`; empty if that is
+    /// not known.
     pub link: Json,
 }
 
@@ -139,23 +146,24 @@ impl From<&str> for FoundPort {
     }
 }
 
-/// What a machine is made of, as far as its BMC knows.
+/// The hardware of a machine, as far as its BMC reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Inventory {
     /// Memory in MiB.
     pub memory_mb: Option<u64>,
     /// Logical processors.
     pub cpus: Option<u64>,
-    /// The word for their architecture, such as `x86_64`.
+    /// The CPU architecture, such as `x86_64`.
     pub cpu_arch: Option<Box<str>>,
-    /// The disk that an image would be written to, in GiB, less one for what a partition table takes.
+    /// The disk that an image would be written to, in GiB, less one for what a partition table
+    /// takes.
     pub local_gb: u64,
     /// How the firmware boots.
     pub boot_mode: Option<BootMode>,
-    /// Who made the machine.
+    /// The manufacturer of the machine.
     pub vendor: Option<Box<str>>,
     /// Network ports that are not switched off.
     pub ports: Vec<FoundPort>,
-    /// Everything, as the API shows it.
+    /// The complete inventory, as the API shows it.
     pub document: Json,
 }

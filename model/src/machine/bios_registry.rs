@@ -1,13 +1,13 @@
-//! What the BIOS settings of a machine can be: their types, limits and allowed values.
+//! The registry of BIOS settings: their types, limits and allowed values.
 
 use crate::json::Json;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// What the API shows of an attribute registry.
+/// The part of a Redfish attribute registry that the API shows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BiosRegistry {
-    /// A hash of the body, so equal machines have the same.
+    /// A hash of the body, so identical machines share one registry.
     pub id: Uuid,
     /// For the name of each setting, a list with the values of [`Self::FIELDS`].
     pub body: Json,

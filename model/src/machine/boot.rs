@@ -1,9 +1,10 @@
-//! The words for what a machine boots from and how. They are Ironic's (`common/boot_devices.py`, `common/boot_modes.py`).
+//! Boot devices and boot modes, with Ironic's names (`common/boot_devices.py`,
+//! `common/boot_modes.py`).
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A device that a machine can be told to boot from.
+/// A device that a machine can boot from.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum BootDevice {
     /// The network.
@@ -16,7 +17,7 @@ pub enum BootDevice {
     Bios,
     /// The default disk in safe mode.
     Safe,
-    /// An image by HTTP, asked for by the firmware.
+    /// UEFI HTTP boot.
     UefiHttp,
 }
 
@@ -31,7 +32,7 @@ impl BootDevice {
         Self::UefiHttp,
     ];
 
-    /// Ironic's word.
+    /// Returns Ironic's name of the device.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -60,14 +61,14 @@ impl fmt::Display for BootDevice {
 /// How the firmware boots.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum BootMode {
-    /// As PCs did.
+    /// Legacy BIOS.
     Bios,
     /// UEFI.
     Uefi,
 }
 
 impl BootMode {
-    /// Ironic's word.
+    /// Returns Ironic's name of the mode.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -91,18 +92,18 @@ impl fmt::Display for BootMode {
     }
 }
 
-/// What a machine is told to boot from.
+/// A boot device override.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct BootOrder {
     /// The device.
     pub device: BootDevice,
-    /// From now on, or the next time only.
+    /// Whether the override applies to all boots, or only to the next.
     pub persistent: bool,
-    /// For firmware that is told the mode along with the device (IPMI).
+    /// The boot mode, which IPMI sets together with the device.
     pub mode: BootMode,
 }
 
-/// What a BMC says about the next boot. `None` where it does not tell.
+/// The settings for the next boot. A field is `None` if the BMC does not report it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct BootState {
     /// The device that overrides the firmware's own order.

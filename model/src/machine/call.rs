@@ -1,4 +1,4 @@
-//! What can be said to a machine.
+//! The requests that can be sent to a machine.
 
 use super::agent::AgentCall;
 use super::command::BmcCommand;
@@ -9,33 +9,34 @@ use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One call of a machine: of its BMC, or of the deploy agent that runs in it.
+/// One request to a machine: to its BMC, or to the deploy agent that runs in it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Call {
     /// Reads the power state, and opens a BMC session where there is none.
     ReadPower,
-    /// Asks who made the BMC or its machine.
+    /// Reads the vendor of the BMC or its machine.
     Identify,
     /// Reads what the machine boots from, and how.
     ReadBoot,
     /// Reads BIOS settings and firmware versions.
     ReadFirmware,
-    /// Reads what the machine is made of.
+    /// Reads the hardware inventory.
     ReadInventory,
-    /// Reads the lights that help to find the machine in its rack.
+    /// Reads the indicator LEDs.
     ReadIndicators,
-    /// Reads where the BMC sends its events.
+    /// Reads the BMC's event subscriptions.
     ReadSubscriptions,
-    /// Sends a command, in this BMC session and in no other. Whoever ends the session has fenced the command off.
+    /// Sends a command, only within this BMC session. Ending the session therefore fences the
+    /// command.
     Send {
         /// The command.
         command: BmcCommand,
-        /// The session that the log names for it.
+        /// The BMC session that was announced for the command in the Raft log.
         session: BmcSession,
     },
-    /// Ends a BMC session, whoever opened it.
+    /// Ends a BMC session, even one that another conductor opened.
     EndSession(BmcSession),
-    /// Has something done by the deploy agent. It does not go to the BMC.
+    /// Performs an `AgentCall`. The BMC is not involved.
     Agent(AgentCall),
     /// Reads the Redfish resource at this path as it is.
     #[serde(serialize_with = "Since::<2>::variant")]
@@ -55,7 +56,7 @@ pub enum Call {
     /// Reads a part of the event log.
     #[serde(serialize_with = "Since::<2>::variant")]
     ReadLog(Box<LogSource>),
-    /// Reads what the BIOS settings can be.
+    /// Reads the BIOS attribute registry.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     ReadBiosRegistry,
     /// Reads the power state in a new BMC session, so that the credentials are checked.
@@ -64,7 +65,7 @@ pub enum Call {
 }
 
 impl Call {
-    /// The words of errors and logs.
+    /// Returns the name of the operation, for errors and logs.
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {
@@ -94,13 +95,13 @@ impl Call {
         matches!(self, Self::Send { .. })
     }
 
-    /// Whether it asks how far an upload is, which the conductor knows without the BMC.
+    /// Whether it polls the progress of an upload, which the conductor can return without the BMC.
     #[must_use]
     pub fn is_about_upload(&self) -> bool {
         matches!(self, Self::ReadTask(task) if task.starts_with(Receipt::UPLOAD))
     }
 
-    /// Whether it may leave only while the lease on the node holds.
+    /// Whether it may be sent only while the lease on the node is valid.
     #[must_use]
     pub const fn needs_lease(&self) -> bool {
         match self {
@@ -109,8 +110,8 @@ impl Call {
         }
     }
 
-    /// Whether its time says nothing about the network, and it is given as much as a command: it may wait for the machine,
-    /// or takes many requests.
+    /// Whether the call may wait for the machine or needs many requests. It then gets the timeout
+    /// of a command, and its duration is not a measure of network latency.
     #[must_use]
     pub const fn is_long(&self) -> bool {
         match self {
@@ -132,8 +133,8 @@ impl Call {
         }
     }
 
-    /// Whether the BMC has to work for the answer, or is asked a hundred things. How fast it is otherwise does not tell how long
-    /// that takes: Ironic gives each single request 60 s.
+    /// Whether the BMC needs long to compute the response, or gets about a hundred requests. The
+    /// BMC's usual latency does not predict that time: Ironic gives each single request 60 s.
     #[must_use]
     pub const fn is_laborious(&self) -> bool {
         match self {
@@ -147,15 +148,15 @@ impl Call {
     }
 }
 
-/// Names one session at a BMC, enough for another conductor to end it. Holds no secret.
+/// Identifies a BMC session, so that another conductor can end it. Contains no secret.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum BmcSession {
     /// The managed system's session id (IPMI 2.0 §22.19, Close Session).
     Ipmi(u32),
     /// The path of the Redfish session resource (DSP0266 §13.3.4.4).
     Redfish(Box<str>),
-    /// The BMC is used without sessions (Redfish basic authentication), so nothing at the BMC stops a late command: a
-    /// successor waits until the command's time limit has passed.
+    /// The BMC is used without sessions (Redfish basic authentication), so nothing at the BMC stops
+    /// a late command: a successor waits until the command's time limit has passed.
     Unbound,
 }
 

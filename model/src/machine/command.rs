@@ -1,4 +1,4 @@
-//! Commands: what a machine, or its BMC, can be told to do.
+//! The commands that change a machine or its BMC.
 
 use super::boot::{BootMode, BootOrder};
 use super::indicator::Indicator;
@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 
-/// A single command to a machine. Waiting for its effect is the caller's business.
+/// A single command to a machine. The caller has to wait for its effect.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum BmcCommand {
     /// Changes the machine's power, or interrupts it.
     Power(PowerAction),
-    /// Boot from this: IPMI boot flags; Redfish boot override.
+    /// Set the boot device: IPMI boot flags; Redfish boot override.
     SetBootDevice(BootOrder),
     /// Boot in this mode: Redfish `BootSourceOverrideMode`.
     SetBootMode(BootMode),
@@ -25,24 +25,25 @@ pub enum BmcCommand {
     ApplyBios(Json),
     /// Bring all BIOS settings back to those of the factory at the next start.
     ResetBios,
-    /// Switch a light.
+    /// Set an indicator LED.
     SetIndicator(Indicator),
     /// Send bytes as they are, such as `0x00 0x01`.
     SendRaw(Box<str>),
     /// Restart the BMC.
     ResetBmc {
-        /// Without losing its sessions and settings, where it can.
+        /// Whether to keep the BMC's sessions and settings, where it supports that.
         warm: bool,
     },
-    /// Take virtual media out: of the drives of this kind (`cd`, `dvd`, `usb`, `floppy`), or of all.
+    /// Take virtual media out: of the drives of this kind (`cd`, `dvd`, `usb`, `floppy`), or of
+    /// all.
     EjectMedia(Option<Box<str>>),
-    /// Have events sent; what Redfish's EventDestination takes.
+    /// Create an event subscription with these fields of a Redfish `EventDestination`.
     Subscribe(Json),
-    /// Have them sent no more to the subscription of this id.
+    /// Delete the event subscription with this id.
     Unsubscribe(Box<str>),
     /// Put the image at this address into the virtual CD drive, in place of what is in it.
     InsertMedia(Box<str>),
-    /// Start a job. The number tells it from the other jobs of its node.
+    /// Start a job. The number distinguishes it from the other jobs of its node.
     #[serde(serialize_with = "Since::<2>::variant")]
     Job(Box<(u64, Job)>),
     /// Delete all entries of the event log.
@@ -63,7 +64,8 @@ impl BmcCommand {
         }
     }
 
-    /// Whether sending it twice does what sending it once does. The others restart or interrupt something each time.
+    /// Whether the command is idempotent. The other commands restart or interrupt something each
+    /// time.
     #[must_use]
     pub const fn is_repeatable(&self) -> bool {
         match self {
@@ -91,7 +93,7 @@ impl BmcCommand {
         }
     }
 
-    /// Whether the BMC loads or stores something before it answers.
+    /// Whether the BMC loads or stores data before it responds, and is therefore slow.
     #[must_use]
     pub const fn is_laborious(&self) -> bool {
         matches!(
@@ -106,8 +108,8 @@ impl BmcCommand {
         )
     }
 
-    /// How long it may take from its submission to the BMC's word. Nothing of it leaves later, so this is also how long a session that
-    /// cannot be ended is waited out.
+    /// Returns the time limit from submission to the BMC's response. Nothing is sent after it, so a
+    /// successor also waits this long for a BMC session that cannot be ended.
     #[must_use]
     pub const fn limit(&self) -> Duration {
         if self.is_laborious() {
@@ -126,7 +128,7 @@ impl BmcCommand {
         }
     }
 
-    /// The words of errors and logs, without what the command carries.
+    /// Returns the name of the operation without its arguments, for errors and logs.
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {
@@ -157,7 +159,7 @@ impl fmt::Display for BmcCommand {
             Self::SetBootDevice(order) => write!(f, " {}", order.device),
             Self::SetBootMode(mode) => write!(f, " {mode}"),
             Self::SetSecureBoot(on) => write!(f, " {}", if *on { "on" } else { "off" }),
-            // What the others carry may be long or secret.
+            // The arguments of the other commands may be long or secret.
             _ => Ok(()),
         }
     }

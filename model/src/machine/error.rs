@@ -1,8 +1,8 @@
-//! Why a call of a machine failed.
+//! The errors of BMC calls.
 
 use std::time::Duration;
 
-/// What an answer to [`BmcError::class`] means for whoever called.
+/// How the caller should react to an error; see [`BmcError::class`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorClass {
     /// May go away by itself; retry later.
@@ -13,17 +13,18 @@ pub enum ErrorClass {
     Declined,
 }
 
-/// Why a BMC call failed. The texts reach `last_error`, so they name the BMC, what was attempted and the limit hit.
+/// Why a BMC call failed. The texts reach `last_error`, so they name the BMC, what was attempted
+/// and the limit hit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BmcError {
-    /// No answer within the budget.
+    /// No response within the timeout.
     #[error("BMC {bmc} did not respond to `{operation}` within {} ms ({attempts} attempts)", within.as_millis())]
     Silent {
         /// Address and port.
         bmc: Box<str>,
         /// What was attempted.
         operation: &'static str,
-        /// The whole budget.
+        /// The total timeout of all attempts.
         within: Duration,
         /// Datagrams or connections tried.
         attempts: u32,
@@ -33,7 +34,7 @@ pub enum BmcError {
     Unreachable {
         /// Address and port.
         bmc: Box<str>,
-        /// The system's words.
+        /// The error message of the operating system.
         reason: Box<str>,
     },
     /// The credentials were refused. Trips the auth breaker.
@@ -43,17 +44,17 @@ pub enum BmcError {
         bmc: Box<str>,
         /// The user name that was tried.
         username: Box<str>,
-        /// The protocol's words, such as `RAKP 2 HMAC is invalid` or `HTTP 401`.
+        /// The protocol's error message, such as `RAKP 2 HMAC is invalid` or `HTTP 401`.
         reason: Box<str>,
     },
-    /// The BMC has no free session or asks for patience.
+    /// The BMC has no free session, or asks the client to retry later.
     #[error("BMC {bmc} is busy: {reason}")]
     Busy {
         /// Address and port.
         bmc: Box<str>,
-        /// The protocol's words, such as `insufficient resources for session`.
+        /// The protocol's error message, such as `insufficient resources for session`.
         reason: Box<str>,
-        /// When to come back, if it said so (`Retry-After`).
+        /// The delay before a retry, if the BMC sent one (`Retry-After`).
         retry_after: Option<Duration>,
     },
     /// The TLS handshake failed or the certificate was not accepted.
@@ -61,17 +62,17 @@ pub enum BmcError {
     Tls {
         /// Address and port.
         bmc: Box<str>,
-        /// What rustls says.
+        /// The error message of rustls.
         reason: Box<str>,
     },
-    /// The answer could not be understood.
+    /// The response is malformed.
     #[error("invalid response of BMC {bmc} to `{operation}`: {reason}")]
     Garbled {
         /// Address and port.
         bmc: Box<str>,
         /// What was attempted.
         operation: &'static str,
-        /// What was wrong with the answer.
+        /// What is wrong with the response.
         reason: Box<str>,
     },
     /// The BMC declined the command.
@@ -91,7 +92,7 @@ pub enum BmcError {
         bmc: Box<str>,
         /// What was attempted.
         operation: &'static str,
-        /// Why, with the values that are allowed.
+        /// The reason, with the allowed values.
         reason: Box<str>,
     },
     /// The session that a command belongs to has ended; the command had no effect.
@@ -107,13 +108,13 @@ pub enum BmcError {
     Misconfigured {
         /// Address and port.
         bmc: Box<str>,
-        /// What does not fit, and which key to change.
+        /// Describes the invalid setting, and which key to change.
         reason: Box<str>,
     },
 }
 
 impl BmcError {
-    /// Decides retry and who is told.
+    /// Returns the class, which decides whether the call is retried and who is notified.
     #[must_use]
     pub const fn class(&self) -> ErrorClass {
         match self {

@@ -1,16 +1,19 @@
-//! The log in which a BMC records events of the hardware. Like sensors it is read in short calls, each of which names the next.
+//! The hardware event log of a BMC. Like sensors, it is read in short calls, each of which returns
+//! the source to read next.
 
 use super::health::Health;
 use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 
-/// The newest entries that are read and kept: some 5 KiB for a machine, and one page of 60 KiB from the most wordy BMC known.
+/// Number of newest entries that are read and kept: about 5 KiB per machine, and one page of 60 KiB
+/// from the most verbose BMC known.
 pub const LOG_ENTRIES_MAX: u16 = 30;
 
 /// One event.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LogEntry {
-    /// A hash of its time and content. Ids do not identify an entry: they start again when the log is cleared.
+    /// A hash of its time and content. Ids do not identify an entry: they start again when the log
+    /// is cleared.
     pub mark: u64,
     /// When it happened by the clock of the BMC, which may be wrong by years.
     pub at: Option<WallMs>,
@@ -22,7 +25,8 @@ pub struct LogEntry {
     pub sensor: Option<u8>,
 }
 
-/// What one call reads. A `mark` is a hash of what the same call has answered before.
+/// The part of the log that one call reads. A `mark` is a hash of the previous response to the same
+/// call.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum LogSource {
     /// Where the search for the log begins.
@@ -35,7 +39,7 @@ pub enum LogSource {
         path: Box<str>,
         /// Whether only the first entries are asked for.
         is_short: bool,
-        /// See above.
+        /// The hash of the previous response, to detect changes.
         mark: Option<u64>,
     },
     /// The Redfish entries at this path and query.
@@ -48,14 +52,15 @@ pub enum LogSource {
     Record(u16),
 }
 
-/// What one call tells.
+/// The result of one call that reads the log.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct LogPart {
-    /// If the log has changed: how many entries it has, and the source that shows the next change. Its newest entries follow.
+    /// Set if the log has changed: its number of entries, and the source to poll for the next
+    /// change. The newest entries follow.
     pub changed: Option<(u64, LogSource)>,
     /// Entries, the oldest first.
     pub entries: Vec<LogEntry>,
-    /// What to read next.
+    /// The source to read next.
     pub next: Option<LogSource>,
 }
 
@@ -68,23 +73,24 @@ impl From<LogSource> for LogPart {
     }
 }
 
-/// What the conductor of a node knows of the log.
+/// The part of the event log that the conductor of a node has read.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct LogReport {
     /// How many entries the BMC has, once that is known.
     pub total: Option<u64>,
-    /// The last of them, the oldest first.
+    /// The newest entries, the oldest first.
     pub entries: Vec<LogEntry>,
     /// Why entries are old or missing.
     pub problem: Option<Box<str>>,
 }
 
-/// The last critical entry that operators were told of. It is in the node record, so that the next conductor does not tell it again.
+/// The last critical entry that was reported to operators. It is in the node record, so that the
+/// next conductor does not report it again.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LogAlarm {
-    /// That of the entry.
+    /// The `mark` of the entry.
     pub mark: u64,
-    /// That of the entry.
+    /// The `text` of the entry.
     pub text: Box<str>,
     /// When a conductor recorded it.
     pub at: WallMs,

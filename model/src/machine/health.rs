@@ -1,8 +1,8 @@
-//! The verdict of a BMC on its machine, a part, or an event.
+//! The health that a BMC reports for its machine, a part, or an event.
 
 use serde::{Deserialize, Serialize};
 
-/// How a BMC judges its machine or a part of it. The worst is the greatest.
+/// The health of a machine or a part, ordered from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Health {
     /// Nothing is wrong.
@@ -17,7 +17,7 @@ impl Health {
     /// All of them, the best first.
     pub const ALL: [Self; 3] = [Self::Ok, Self::Warning, Self::Critical];
 
-    /// The word of Redfish and Ironic.
+    /// Returns the name used by Redfish and Ironic.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -27,7 +27,7 @@ impl Health {
         }
     }
 
-    /// What a word means, if anything.
+    /// Parses a name, ignoring case.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Self> {
         let is_meant = |health: &Self| health.as_str().eq_ignore_ascii_case(word);

@@ -1,18 +1,18 @@
-//! The lights that help to find a machine in its rack.
+//! The indicator LEDs that help to find a machine in its rack.
 
 use serde::{Deserialize, Serialize};
 
-/// A part that carries lights (Ironic `common/components.py`).
+/// A part that has indicators (Ironic `common/components.py`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Component {
     /// The computer.
     System,
-    /// The box around it.
+    /// The enclosure.
     Chassis,
 }
 
 impl Component {
-    /// Ironic's word.
+    /// Returns Ironic's name of the component.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -30,24 +30,24 @@ impl Component {
     }
 }
 
-/// What a light does (Ironic `common/indicator_states.py`).
+/// The state of an indicator (Ironic `common/indicator_states.py`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum IndicatorState {
-    /// It shines.
+    /// Lit.
     On,
-    /// It is dark.
+    /// Not lit.
     Off,
     /// It blinks.
     Blinking,
-    /// The BMC says something else, or nothing.
+    /// The BMC reports another state, or none.
     Unknown,
 }
 
 impl IndicatorState {
-    /// What a light can be told.
+    /// The states that can be set.
     pub const SETTABLE: [Self; 3] = [Self::Blinking, Self::Off, Self::On];
 
-    /// Ironic's word.
+    /// Returns Ironic's name of the state.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -67,13 +67,13 @@ impl IndicatorState {
     }
 }
 
-/// A light.
+/// An indicator LED.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Indicator {
-    /// What it is on.
+    /// The part that has the indicator.
     pub component: Component,
     /// The name of that part.
     pub id: Box<str>,
-    /// What it does, or is to do.
+    /// The current or requested state.
     pub state: IndicatorState,
 }

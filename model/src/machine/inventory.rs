@@ -1,4 +1,4 @@
-//! What the agent says the machine is made of (`hardware.list_hardware_info` of ironic-python-agent).
+//! Parses the agent's hardware inventory (`hardware.list_hardware_info` of ironic-python-agent).
 
 use super::{BootMode, FoundPort, Inventory};
 use crate::json::Json;
@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 const DISK_BYTES_MIN: u64 = 4 << 30;
 
 impl Inventory {
-    /// Reads what an agent has sent; `None` if it is no inventory.
+    /// Parses an agent's inventory; `None` if the value is not an inventory.
     #[must_use]
     pub fn from_agent(found: &Value) -> Option<Self> {
         let list = |key: &str| found.get(key).and_then(Value::as_array);
@@ -47,13 +47,13 @@ impl Inventory {
 }
 
 impl FoundPort {
-    /// A network card, and the switch port that its switch has told of itself (LLDP, IEEE 802.1AB). The agent listens for that if its
-    /// kernel has the parameter `ipa-collect-lldp=1`.
+    /// Parses a network card and the switch port from its LLDP data (IEEE 802.1AB). The agent
+    /// collects them if its kernel has the parameter `ipa-collect-lldp=1`.
     pub(crate) fn of_card(card: &Value, lldp: &Value) -> Option<Self> {
         let mac = card["mac_address"].as_str().filter(|mac| is_mac(mac))?;
         let mac = mac.to_ascii_lowercase();
         let told = |kind: u64| {
-            // One frame has no room for more.
+            // One frame cannot hold more values.
             let values = lldp.as_array()?.iter().take(256);
             let mut values = values.filter(|value| value[0].as_u64() == Some(kind));
             let hex = values.next()?[1].as_str();
@@ -83,7 +83,8 @@ fn is_mac(text: &str) -> bool {
     text.len() == 17 && text.split(':').all(is_pair)
 }
 
-/// The name of a switch or of its port. Its first byte tells how it is written: a MAC address is 4 for a switch and 3 for a port.
+/// Parses the id of a switch or of its port. The first byte is the subtype: a MAC address is 4 for
+/// a switch and 3 for a port.
 fn name(value: Vec<u8>) -> Option<String> {
     match &*value {
         [3 | 4, mac @ ..] if mac.len() == 6 => {

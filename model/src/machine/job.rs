@@ -1,8 +1,9 @@
-//! Jobs: what a BMC accepts at once and carries out later, such as a firmware update or a new RAID volume.
+//! Jobs: operations that a BMC accepts at once and carries out later, such as a firmware update or
+//! a new RAID volume.
 
 use serde::{Deserialize, Serialize};
 
-/// What a BMC is to do. None of it is sent twice.
+/// An asynchronous operation of a BMC. A job is never sent twice.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Job {
     /// Install firmware. For a BMC that cannot fetch it, this only begins an upload.
@@ -21,22 +22,23 @@ pub enum Job {
         /// [`Volume::path`].
         path: Box<str>,
     },
-    /// Restart itself.
+    /// Restart the BMC.
     RestartBmc,
-    /// Forget the jobs that wait in a Dell iDRAC.
+    /// Clear the job queue of a Dell iDRAC.
     ClearJobQueue,
     /// Restore the secure boot keys of the factory.
     ResetKeys,
     /// Delete all secure boot keys.
     ClearKeys,
-    /// Take the last bytes of the upload that has this task, and install the file.
+    /// Send the last bytes of the upload with this task, and install the file.
     FinishUpload(Box<str>),
     /// Delete the foreign configuration on the disks of the controller with this id.
     ClearForeign(Box<str>),
 }
 
 impl Job {
-    /// Whether it writes firmware or changes disks, so that a power change can do harm while it runs.
+    /// Whether it writes firmware or changes disks, so that a power change can do harm while it
+    /// runs.
     #[must_use]
     pub const fn writes(&self) -> bool {
         match self {
@@ -49,7 +51,7 @@ impl Job {
         }
     }
 
-    /// The words of errors and logs.
+    /// Returns the name of the operation, for errors and logs.
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {
@@ -66,32 +68,32 @@ impl Job {
     }
 }
 
-/// What a BMC says when it accepts a job.
+/// The BMC's response when it accepts a job.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Receipt {
-    /// The path at which it tells how the job goes.
+    /// The path of the task that shows the job's progress.
     pub task: Option<Box<str>>,
     /// The job begins when the machine starts the next time.
     pub at_restart: bool,
 }
 
 impl Receipt {
-    /// How the task of an upload begins. Only the conductor that uploads knows it.
+    /// The prefix of the task of an upload. Such a task exists only in the uploading conductor.
     pub const UPLOAD: &str = "upload:";
 }
 
-/// How a job goes.
+/// The status of a job.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Task {
-    /// How far it is.
+    /// The state of the job.
     pub state: TaskState,
     /// Its last message asks for a restart.
     pub wants_restart: bool,
-    /// The words of the BMC.
+    /// The BMC's message.
     pub words: Box<str>,
 }
 
-/// How far a job is.
+/// The state of a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum TaskState {
     /// It has not begun.
@@ -102,7 +104,7 @@ pub enum TaskState {
     Done,
     /// It has failed or was cancelled.
     Failed,
-    /// The BMC does not know it any more. Many forget their tasks when they restart.
+    /// The task no longer exists. Many BMCs lose their tasks when they restart.
     Gone,
     /// It has ended before the BMC had the file, so nothing was written.
     NotReceived,
@@ -113,7 +115,7 @@ pub enum TaskState {
 /// Firmware as a step names it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct FirmwareSource {
-    /// Where it is.
+    /// The URL of the file.
     pub url: Box<str>,
     /// SHA-1, SHA-256 or SHA-512 in hexadecimal digits.
     pub checksum: Option<Box<str>>,
@@ -124,7 +126,7 @@ pub struct FirmwareSource {
 pub struct FirmwareFile {
     /// Its name in the image store.
     pub stored_as: Box<str>,
-    /// The BMC gets this content and no other.
+    /// The SHA-256 hash of the file; the BMC gets only this content.
     pub sha256: Box<str>,
 }
 
@@ -146,9 +148,9 @@ pub struct Controller {
 /// A physical disk.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Drive {
-    /// What users call it.
+    /// The id by which users name the disk.
     pub id: Box<str>,
-    /// Where the BMC has it.
+    /// Its Redfish path.
     pub path: Box<str>,
     /// Its size.
     pub bytes: u64,
@@ -161,10 +163,10 @@ pub struct Drive {
 }
 
 impl Drive {
-    /// Why a disk is unfit that has a volume of another controller.
+    /// The value of `unfit` for a disk with a volume of another controller.
     pub const FOREIGN: &str = "has a foreign configuration";
 
-    /// Whether it is such a disk.
+    /// Whether the disk has a foreign configuration.
     #[must_use]
     pub fn is_foreign(&self) -> bool {
         self.unfit.as_deref() == Some(Self::FOREIGN)
@@ -176,11 +178,11 @@ impl Drive {
 pub struct Volume {
     /// Its `Id`.
     pub id: Box<str>,
-    /// Where the BMC has it.
+    /// Its Redfish path.
     pub path: Box<str>,
     /// Its name.
     pub name: Box<str>,
-    /// Its `RAIDType`; empty if the BMC does not tell.
+    /// Its `RAIDType`; empty if the BMC does not report it.
     pub raid_type: Box<str>,
     /// Its size.
     pub bytes: u64,
@@ -194,7 +196,7 @@ impl Volume {
     /// The `RAIDType` of a disk that the controller passes through.
     pub const JBOD: &str = "None";
 
-    /// Whether it is such a disk.
+    /// Whether the controller passes this disk through.
     #[must_use]
     pub fn is_jbod(&self) -> bool {
         &*self.raid_type == Self::JBOD

@@ -1,20 +1,21 @@
-//! The words for a machine's power.
+//! Power readings and power actions.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What a BMC reports about its machine's power.
+/// The power state as a BMC reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum PowerReading {
     /// On and settled.
     On,
     /// Off and settled.
     Off,
-    /// On its way to on (Redfish `PoweringOn`); ends no wait and agrees with nothing.
+    /// In transition to on (Redfish `PoweringOn`). It matches no expected state, so it ends no
+    /// wait.
     PoweringOn,
-    /// On its way to off (Redfish `PoweringOff`).
+    /// In transition to off (Redfish `PoweringOff`).
     PoweringOff,
-    /// The BMC answered but does not know (Redfish `Paused`, null or an unknown word).
+    /// The BMC responded without a usable state (Redfish `Paused`, null or an unknown value).
     Unknown,
 }
 
@@ -48,7 +49,7 @@ impl PowerAction {
         }
     }
 
-    /// The words of errors and logs; `ipmitool`'s.
+    /// Returns `ipmitool`'s name of the operation, for errors and logs.
     #[must_use]
     pub const fn operation(self) -> &'static str {
         match self {

@@ -1,14 +1,15 @@
 //! Sensors of a machine.
 //!
-//! All sensors of a machine take up to hundreds of requests, and a BMC gets one call at a time. So one call reads one
-//! [`SensorSource`], and its answer names further ones. Power sync and work get their turn between two of them.
+//! Reading all sensors of a machine takes up to hundreds of requests, and a BMC gets one call at a
+//! time. So one call reads one [`SensorSource`], and its response lists further sources. Power sync
+//! and work can use the BMC between two calls.
 
 use super::event_log::LogReport;
 use super::health::Health;
 use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 
-/// What a sensor watches.
+/// The kind of part or quantity that a sensor monitors.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum SensorKind {
     /// The machine as a whole, or its processors.
@@ -17,7 +18,7 @@ pub enum SensorKind {
     Temperature,
     /// A fan.
     Fan,
-    /// A power supply, or what is drawn from it.
+    /// A power supply, or power consumption.
     Power,
     /// A disk or its controller.
     Disk,
@@ -39,7 +40,7 @@ impl SensorKind {
         Self::Voltage,
     ];
 
-    /// Its word in the admin API and in metrics.
+    /// Returns the name used in the admin API and in metrics.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -54,7 +55,7 @@ impl SensorKind {
     }
 }
 
-/// What a sensor measures in.
+/// The unit of a measurement.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Unit {
     /// Degrees Celsius.
@@ -70,7 +71,8 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// Those whose highest value says something about a machine, in the order of their numbers.
+    /// The units whose highest value per machine is meaningful, in the order of their
+    /// discriminants.
     pub const WITH_PEAK: [Self; 4] = [Self::Celsius, Self::Rpm, Self::Percent, Self::Watts];
 
     /// Its symbol.
@@ -85,7 +87,7 @@ impl Unit {
         }
     }
 
-    /// What is measured in it.
+    /// Returns the kind of sensor that uses this unit.
     #[must_use]
     pub const fn kind(self) -> SensorKind {
         match self {
@@ -106,7 +108,7 @@ pub struct Measure {
 }
 
 impl Measure {
-    /// `None` from a million on: no sensor measures that.
+    /// Returns `None` for a magnitude of a million or more, which no real sensor reports.
     #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
     pub fn new(value: f64, unit: Unit) -> Option<Self> {
@@ -138,27 +140,27 @@ pub enum SensorId {
 /// One sensor or part, as it was read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Sensor {
-    /// What it watches.
+    /// The kind of sensor.
     pub kind: SensorKind,
-    /// What the BMC calls it.
+    /// The name that the BMC reports.
     pub name: Box<str>,
     /// Its id.
     pub id: Option<SensorId>,
-    /// What it measures.
+    /// The measured value, if any.
     pub measure: Option<Measure>,
-    /// How the BMC judges it.
+    /// The health that the BMC reports.
     pub health: Option<Health>,
 }
 
 impl Sensor {
-    /// Whether it says nothing at the moment, like that of an empty slot.
+    /// Whether the sensor has neither a value nor a health, as for an empty slot.
     #[must_use]
     pub const fn is_blank(&self) -> bool {
         self.measure.is_none() && self.health.is_none()
     }
 }
 
-/// Where a BMC tells of sensors.
+/// A resource of the BMC that has sensors or lists further sources.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum SensorSource {
     /// Where the search for all of them begins.
@@ -171,19 +173,19 @@ pub enum SensorSource {
     Described(Box<[u8]>),
 }
 
-/// What one source tells.
+/// The result of reading one source.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct SensorPart {
     /// Its sensors, blank ones included.
     pub sensors: Vec<Sensor>,
-    /// Where there are more.
+    /// Further sources to read.
     pub more: Vec<SensorSource>,
 }
 
 /// The highest value in each unit, in the order of [`Unit::WITH_PEAK`].
 pub type Peaks = [Option<Measure>; Unit::WITH_PEAK.len()];
 
-/// The sensors of a machine in a few numbers.
+/// A summary of a machine's sensors.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SensorDigest {
     /// The highest values.
@@ -193,7 +195,7 @@ pub struct SensorDigest {
 }
 
 impl SensorDigest {
-    /// That of these sensors.
+    /// Summarises these sensors.
     #[must_use]
     pub fn of(sensors: &[Sensor]) -> Self {
         let peaks = Unit::WITH_PEAK.map(|unit| {
@@ -209,12 +211,12 @@ impl SensorDigest {
     }
 }
 
-/// What the conductor of a node knows of its sensors.
+/// The sensor data that the conductor of a node has collected.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct SensorReport {
     /// The last readings, by kind.
     pub sensors: Vec<Sensor>,
-    /// The peaks of each read, the oldest first. The last one is that of `sensors`.
+    /// The peaks of each read, the oldest first. The last entry belongs to `sensors`.
     pub history: Vec<(WallMs, Peaks)>,
     /// Whether they are being read.
     pub is_reading: bool,
@@ -224,7 +226,7 @@ pub struct SensorReport {
     pub log: LogReport,
 }
 
-/// What reads of sensors and logs have brought.
+/// Counters of sensor and event log reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct SensorCounts {
     /// Reads that got all sensors of a machine.

@@ -1,6 +1,7 @@
-//! BIOS settings: what a step wants of them, and whether a machine has it.
+//! Parses the BIOS settings of a step, and compares them with those of a machine.
 //!
-//! Values are kept and compared as text, as Ironic's table of settings has them; a BMC is sent what the user wrote.
+//! Values are stored and compared as text, as in Ironic's table of settings. The BMC is sent the
+//! user's original values.
 
 use super::record::NodeRecord;
 use crate::command::NodeChange;
@@ -10,7 +11,7 @@ use crate::object::Kind;
 use crate::state::ClusterState;
 use serde_json::{Map, Value, json};
 
-/// A value as the table of settings keeps it; `None` for what is no value.
+/// Converts a value to its form in the table of settings; `None` for an array or object.
 #[must_use]
 pub fn as_text(value: &Value) -> Option<Value> {
     match value {
@@ -23,7 +24,7 @@ pub fn as_text(value: &Value) -> Option<Value> {
     }
 }
 
-/// The settings that a step carries, by name; an error tells what is wrong with them.
+/// Returns the settings of a step by name, or a message if they are malformed.
 pub(crate) fn wanted(step: &Value) -> Result<Map<String, Value>, &'static str> {
     const SHAPE: &str =
         "needs args.settings, a list of objects with name and value of BIOS settings.";
@@ -40,7 +41,7 @@ pub(crate) fn wanted(step: &Value) -> Result<Map<String, Value>, &'static str> {
     Ok(wanted)
 }
 
-/// The settings that a machine does not have as wanted, each with what it has.
+/// Describes each wanted setting that the machine does not have, with its actual value.
 pub(crate) fn unapplied(wanted: &Map<String, Value>, known: Option<&Json>) -> Vec<String> {
     let known = known.map(Json::to_map).unwrap_or_default();
     wanted
@@ -64,7 +65,8 @@ fn is_flag(text: &str) -> bool {
     matches!(text, "True" | "False")
 }
 
-/// What a BMC told of the machine's firmware, as far as the node's interfaces show it.
+/// Returns the changes that store a BMC's BIOS settings and firmware versions, if the node's
+/// interfaces expose them.
 pub(crate) fn findings(node: &NodeRecord, found: Findings) -> impl Iterator<Item = NodeChange> {
     let shows = |interface: &str| interface == "redfish";
     let bios = found.bios.filter(|_| shows(&node.interfaces.bios));
@@ -74,7 +76,7 @@ pub(crate) fn findings(node: &NodeRecord, found: Findings) -> impl Iterator<Item
         .filter_map(|(kind, body)| Some(NodeChange::Findings { kind, body: body? }))
 }
 
-/// Keeps a registry out of the log that is stored already.
+/// Removes the body of a registry that is stored already, to keep it out of the log.
 pub fn omit_known_registry(changes: &mut [NodeChange], state: &ClusterState) {
     for change in changes {
         if let NodeChange::BiosRegistry(registry) = change
@@ -88,7 +90,8 @@ pub fn omit_known_registry(changes: &mut [NodeChange], state: &ClusterState) {
     }
 }
 
-/// The table that a fake BIOS has after a step: what it was told and nothing else (Ironic `drivers/modules/fake.py`).
+/// Returns the table of a fake BIOS after a step: exactly the requested settings (Ironic
+/// `drivers/modules/fake.py`).
 pub(crate) fn fake_table(wanted: &Map<String, Value>) -> Json {
     let rows = wanted
         .iter()

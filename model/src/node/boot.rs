@@ -1,4 +1,4 @@
-//! What a node's machine boots from, and in which mode: the rules over its record. Nothing here contacts a BMC.
+//! Derives the boot device and boot mode of a node from its record. Nothing here contacts a BMC.
 
 use super::edit::Refused;
 use super::record::NodeRecord;
@@ -9,7 +9,8 @@ use crate::json::Json;
 use crate::machine::{BootDevice, BootMode, BootOrder, BootState};
 use serde_json::{Map, Value};
 
-/// Devices that a management interface can boot from, in Ironic's order; `None` for one that cannot choose.
+/// Devices that a management interface can boot from, in Ironic's order; `None` for one that cannot
+/// choose.
 #[must_use]
 pub fn devices_of(management: &str) -> Option<&'static [BootDevice]> {
     use BootDevice::{Bios, Cdrom, Disk, Pxe, Safe, UefiHttp};
@@ -22,11 +23,11 @@ pub fn devices_of(management: &str) -> Option<&'static [BootDevice]> {
     }
 }
 
-/// The BMC behind the management interface of a node. It is reached as the power interface reaches it, so the two must be of
-/// one kind.
+/// Returns the protocol behind the management interface of a node. The BMC is reached through the
+/// power interface, so the two must be of the same kind.
 ///
 /// # Errors
-/// 400 where there is none that could do `what`.
+/// 400 if the node has no interface that could perform `operation`.
 pub fn manager(node: &NodeRecord, what: &str) -> Result<PowerDriver, Refused> {
     match (&*node.interfaces.management, PowerDriver::of(node)) {
         ("ipmitool", PowerDriver::Ipmi) => Ok(PowerDriver::Ipmi),
@@ -54,7 +55,7 @@ pub fn unsupported(node: &NodeRecord, what: &str) -> Refused {
     )
 }
 
-/// Whether the node can be told to boot from this device.
+/// Checks that the node supports this boot device.
 ///
 /// # Errors
 /// 400 with Ironic's text.
@@ -70,9 +71,9 @@ pub fn check_device(node: &NodeRecord, device: BootDevice) -> Result<(), Refused
     ))
 }
 
-/// The mode that the node is wanted to boot in: `capabilities` of its properties, then those of its instance, then
-/// `instance_info/deploy_boot_mode`, then what its BMC told last, then UEFI (Ironic `boot_mode_utils.sync_boot_mode`,
-/// `[deploy]default_boot_mode`).
+/// Returns the mode that the node should boot in. In order of precedence: `capabilities` of its
+/// properties, those of its instance, `instance_info/deploy_boot_mode`, the mode that its BMC last
+/// reported, UEFI (Ironic `boot_mode_utils.sync_boot_mode`, `[deploy]default_boot_mode`).
 #[must_use]
 pub fn wanted_mode(node: &NodeRecord) -> BootMode {
     asked_mode(node)
@@ -90,7 +91,7 @@ fn known_mode(node: &NodeRecord) -> Option<BootMode> {
     node.boot_mode.as_deref().and_then(BootMode::parse)
 }
 
-/// The mode that somebody has asked for.
+/// Returns the mode that the node or its instance explicitly requests.
 fn asked_mode(node: &NodeRecord) -> Option<BootMode> {
     let instance = node.instance_info.to_map();
     let deploy_mode = instance.get("deploy_boot_mode").and_then(Value::as_str);
@@ -100,14 +101,16 @@ fn asked_mode(node: &NodeRecord) -> Option<BootMode> {
     BootMode::parse(&word?)
 }
 
-/// The mode that the machine has to be brought into. IPMI is told the mode with each boot device.
+/// Returns the requested mode if it differs from the machine's known mode. With IPMI, the mode is
+/// sent with each boot device instead.
 #[must_use]
 pub fn mode_to_set(node: &NodeRecord) -> Option<BootMode> {
     let known = known_mode(node)?;
     asked_mode(node).filter(|mode| *mode != known)
 }
 
-/// Whether the instance is to run with secure boot (Ironic `boot_mode_utils.is_secure_boot_requested`).
+/// Whether the instance is to run with secure boot (Ironic
+/// `boot_mode_utils.is_secure_boot_requested`).
 #[must_use]
 pub fn wants_secure_boot(node: &NodeRecord) -> bool {
     // Most nodes ask for nothing, and finding that out should not cost a parsed document.
@@ -129,7 +132,8 @@ pub(super) fn capability(map: &Map<String, Value>, key: &str) -> Option<String> 
     }
 }
 
-/// Sets one of the `capabilities` of a node's properties, or takes it away, in the form that they have.
+/// Sets one of the `capabilities` of a node's properties, or takes it away, in the form that they
+/// have.
 pub fn set_capability(properties: &mut Map<String, Value>, name: &str, value: Option<&str>) {
     let all = properties.entry("capabilities").or_insert(Value::Null);
     if let Value::Object(map) = all {
@@ -149,13 +153,16 @@ pub fn set_capability(properties: &mut Map<String, Value>, name: &str, value: Op
     *all = list.join(",").into();
 }
 
-/// Where a device is kept that the BMC forgets after one boot (Ironic `redfish/management.py`).
+/// The key that stores a persistent boot device which the BMC keeps for one boot only (Ironic
+/// `redfish/management.py`).
 const REDFISH: &str = "redfish_boot_device";
-/// The same for IPMI, with the flag that lets one other boot pass (Ironic `drivers/utils.py`).
+/// The corresponding key for IPMI. `IPMI_NEXT` allows one boot from another device (Ironic
+/// `drivers/utils.py`).
 const IPMI: &str = "persistent_boot_device";
 const IPMI_NEXT: &str = "is_next_boot_persistent";
 
-/// The device that the machine is told again before each boot, because its BMC keeps it for one only.
+/// Returns the device that must be set again before each boot, because the BMC keeps it for one
+/// boot only.
 #[must_use]
 pub fn remembered(node: &NodeRecord) -> Option<BootDevice> {
     if node.driver_internal_info.is_empty() {
@@ -172,8 +179,9 @@ pub fn remembered(node: &NodeRecord) -> Option<BootDevice> {
     }
 }
 
-/// Whether a boot device that baton chooses itself is to last, if `force_persistent_boot_device` decides it. Its former values are
-/// booleans, of which only true has an effect.
+/// Returns whether a boot device that baton chooses is persistent, if
+/// `force_persistent_boot_device` decides that. Its legacy values are booleans, of which only true
+/// has an effect.
 pub(super) fn forced_persistence(node: &NodeRecord) -> Option<bool> {
     const KEY: &str = "force_persistent_boot_device";
     let info = node.driver_info.to_map();
@@ -189,8 +197,8 @@ fn is_forced(node: &NodeRecord) -> bool {
     flag(&node.driver_info.to_map(), "ipmi_force_boot_device") == Some(true)
 }
 
-/// `driver_internal_info` once the machine was told its boot device. `by_us` says that a lasting wish is to be repeated
-/// before each boot; `None` if nothing changes.
+/// Returns `driver_internal_info` after the boot device was set, or `None` if nothing changes.
+/// `by_us` means that baton has to set the persistent device again before each boot.
 #[must_use]
 pub fn after_setting(node: &NodeRecord, order: BootOrder, by_us: bool) -> Option<Json> {
     let mut info = node.driver_internal_info.to_map();
@@ -215,7 +223,8 @@ pub fn after_setting(node: &NodeRecord, order: BootOrder, by_us: bool) -> Option
     (info != node.driver_internal_info).then_some(info)
 }
 
-/// Records how the machine boots; `None` if that is known. What its BMC does not tell stays as it is known.
+/// Returns the change that records the boot mode and secure boot state; `None` if they are
+/// unchanged. Values that the BMC does not report are kept.
 pub(crate) fn change(node: &NodeRecord, state: BootState) -> Option<NodeChange> {
     let known = known_mode(node);
     let mode = state.mode.or(known);
@@ -224,7 +233,8 @@ pub(crate) fn change(node: &NodeRecord, state: BootState) -> Option<NodeChange> 
     is_news.then_some(NodeChange::Boots { mode, secure })
 }
 
-/// `driver_internal_info` once the machine has booted with a device that was chosen for that boot only.
+/// `driver_internal_info` once the machine has booted with a device that was chosen for that boot
+/// only.
 #[must_use]
 pub fn after_boot(node: &NodeRecord) -> Option<Json> {
     if !node.driver_internal_info.as_str().contains(IPMI_NEXT) {

@@ -16,12 +16,12 @@ fn has_commanded(node: &NodeRecord) -> bool {
     intent.is_some_and(|intent| intent.write.is_some())
 }
 
-/// Whether the work on this node may have changed its machine. Work that has not leaves a system
-/// alone that may still run there.
+/// Whether the work on this node may have changed its machine. If not, a system that may still run
+/// there is left alone.
 pub(super) fn is_touched(node: &NodeRecord) -> bool {
     use ProvisionState::{Deleting, Deploying, Unrescuing};
     let state = node.provision_state;
-    // Without a power-off, the first effect of these is a request to the network service.
+    // Without a power-off, the first effect of these flows is a request to the network service.
     let connects_first = state == Unrescuing || state == Deploying && ramdisk::is_live(node);
     has_commanded(node)
         || ramdisk::is_left(node)
@@ -53,7 +53,7 @@ pub(super) fn is_marked(info: &Json) -> bool {
     info.as_str().contains(PENDING) && info.to_map().contains_key(PENDING)
 }
 
-/// Whether the node is marked, and no work needs the machine in the networks where it is.
+/// Whether the node is marked, and no work needs the machine's current networks.
 #[must_use]
 pub fn is_due(node: &NodeRecord) -> bool {
     let state = node.provision_state;

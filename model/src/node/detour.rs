@@ -13,7 +13,8 @@ const FORGET_AFTER_MS: u64 = 24 * 3_600_000;
 /// With the default options, a route that fails again and again is tried every 80 minutes.
 const DOUBLINGS_MAX: u8 = 4;
 
-/// See the module. It stays in the record when the node returns, to count the moves.
+/// The conductors that a node avoids. It stays in the record when the node returns, to count the
+/// moves.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Detour {
     /// Their host names, each with the time of the move. Another conductor reached the BMC then.
@@ -31,7 +32,7 @@ impl Detour {
         self.avoided.iter().any(|(avoided, _)| &**avoided == host)
     }
 
-    /// The conductor of this name reaches the BMC.
+    /// Returns a copy that no longer avoids `host`, which reaches the BMC again.
     #[must_use]
     pub fn without(&self, host: &str) -> Self {
         let mut next = self.clone();
@@ -39,7 +40,7 @@ impl Detour {
         next
     }
 
-    /// `failed` does not reach the BMC, and `succeeded` does.
+    /// Returns the detour after a move from `failed`, which cannot reach the BMC, to `succeeded`.
     #[must_use]
     pub fn after_move(&self, failed: &str, succeeded: &str, now: WallMs) -> Self {
         let is_recent = now.0.abs_diff(self.moved_at.0) < FORGET_AFTER_MS;

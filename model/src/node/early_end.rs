@@ -1,8 +1,8 @@
 //! The one function by which provision work ends early: [`end_early`].
 //!
-//! It depends on the record and the cause alone, so the result is the same whether the holder of the
-//! lock, the next owner or an administrator ends the work. It sends nothing. What has to be done to
-//! the machine is stored in the same log entry, and `work/clean_up.rs` does it.
+//! It depends on the record and the cause alone, so the result is the same whether the holder of
+//! the lock, the next owner or an administrator ends the work. It sends nothing. What has to be
+//! done to the machine is stored in the same log entry, and `work/clean_up.rs` does it.
 
 use super::cleanup;
 use super::edit::Refused;
@@ -19,11 +19,11 @@ use crate::hardware::Provided;
 use crate::json::Json;
 use crate::state::ClusterState;
 
-/// What `last_error` ends with if a job may still run.
+/// The end of `last_error` if a job may still run.
 const JOB_WARNING: &str = "The BMC may still be writing firmware or changing RAID volumes. Check its \
                            tasks before you end the maintenance.";
 
-/// Nobody knows the power state, so none is enforced.
+/// The change that marks the power state as unknown, so that none is enforced.
 pub(super) const POWER_UNKNOWN: NodeChange = NodeChange::Power {
     state: None,
     cause: PowerCause::Step,
@@ -47,7 +47,7 @@ pub(crate) enum Cause {
     Restore,
 }
 
-/// What the outcome depends on besides the record and the cause.
+/// The inputs of `end_early` besides the record and the cause.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Environment {
     /// The feature level of the cluster.
@@ -75,7 +75,7 @@ pub(crate) fn end_early(
     // The token of the agent, and the mark for the clean-up of networks and volumes.
     let mut info = node.driver_internal_info.to_map();
     ramdisk::forget(&mut info);
-    // Ironic forgets the instance whatever has become of its machine.
+    // Ironic removes the instance regardless of the state of its machine.
     if state == ProvisionState::Deleting && matches!(cause, Cause::Failure | Cause::Timeout) {
         changes.extend(steps::end_lease(&mut info));
         changes.push(NodeChange::ForgetInstance);
@@ -90,7 +90,8 @@ pub(crate) fn end_early(
         changes.push(NodeChange::InstanceInfo(Json::from_map(&instance)));
     }
 
-    // Power sync must not enforce a state that the work has changed, nor one that was never adopted.
+    // Power sync must not enforce a state that the work has changed, nor one that was never
+    // adopted.
     if state == ProvisionState::Adopting
         || cause == Cause::BrokenLock && cleanup::may_have_switched(node)
     {
@@ -115,8 +116,8 @@ pub(crate) fn end_early(
     changes
 }
 
-/// What has to be done to the machine. Only an abort changes its power: after a failure the deploy
-/// agent may still be writing, and its ramdisk is where an operator finds the cause.
+/// Returns the clean-up that the machine needs. Only an abort changes its power: after a failure
+/// the deploy agent may still be writing, and an operator needs its ramdisk to find the cause.
 fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfinished {
     if environment.level < unfinished::LEVEL {
         return Unfinished::default();
@@ -140,7 +141,8 @@ fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfi
     }
 }
 
-/// A machine that a step may have left half done, or whose BMC may still run a job, needs an operator.
+/// Returns the changes that enter maintenance if a step may be half done or the BMC may still run a
+/// job.
 fn maintenance(node: &NodeRecord, cause: Cause, has_job: bool, error: &str) -> Vec<NodeChange> {
     let Some(flow) = Flow::of(node.provision_state) else {
         return Vec::new();
@@ -225,7 +227,7 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
         reason: reason.into(),
         outcome: None,
     };
-    // The owner of the node knows which of them are configured.
+    // Assume all services: only the owner of the node can tell which are configured.
     let provided = Provided {
         networks: true,
         volumes: true,

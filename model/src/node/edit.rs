@@ -33,8 +33,8 @@ pub enum NodeEdit {
     ResourceClass(Option<Box<str>>),
     Owner(Option<Box<str>>),
     Lessee(Option<Box<str>>),
-    /// Manual maintenance. Setting it takes a fault's maintenance over, so that nothing but an operator ends it; clearing
-    /// it clears reason and fault too.
+    /// Manual maintenance. Setting it replaces the maintenance of a fault, so that only an operator
+    /// can end it. Clearing it also clears the reason and the fault.
     Maintenance {
         on: bool,
         reason: Option<Box<str>>,
@@ -46,9 +46,9 @@ pub enum NodeEdit {
     ConsoleEnabled(bool),
     BootMode(Option<Box<str>>),
     SecureBoot(Option<bool>),
-    /// Fields that baton only keeps; null removes one.
+    /// Fields that baton only stores; null removes one.
     Keep(Kept),
-    /// The operator's wish for an owner, by host name; admin endpoint only.
+    /// Pins the node to the conductor with this host name; admin endpoint only.
     Pin(Option<Box<str>>),
     /// The deploy agent of the present boot has got its token.
     TokenGiven,
@@ -61,7 +61,7 @@ pub enum NodeEdit {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error("{text}")]
 pub struct Refused {
-    /// HTTP status of the answer.
+    /// The HTTP status of the response.
     pub status: u16,
     /// The `faultstring`.
     pub text: Box<str>,
@@ -88,7 +88,7 @@ impl Refused {
         )
     }
 
-    /// 409, the node is on its way from one state to another.
+    /// 409, the node is in a state transition.
     #[must_use]
     pub fn in_transition(node: NodeId) -> Self {
         Self::new(
@@ -126,7 +126,8 @@ impl Refused {
     }
 }
 
-/// Longest text kept in `last_error` and `maintenance_reason`, in characters (`[DEFAULT]log_in_db_max_size`).
+/// Longest text kept in `last_error` and `maintenance_reason`, in characters
+/// (`[DEFAULT]log_in_db_max_size`).
 pub const TEXT_CHARS_MAX: usize = 4096;
 
 /// Cuts a text to [`TEXT_CHARS_MAX`] characters.
@@ -138,7 +139,8 @@ pub fn clip(text: &str) -> Box<str> {
         .into()
 }
 
-/// States in which `driver`, interfaces and `resource_class` may change (Ironic `manager.py`, `update_node`).
+/// States in which `driver`, interfaces and `resource_class` may change (Ironic `manager.py`,
+/// `update_node`).
 const RECONFIGURABLE: [ProvisionState; 5] = [
     ProvisionState::Enroll,
     ProvisionState::Inspecting,
@@ -148,7 +150,8 @@ const RECONFIGURABLE: [ProvisionState; 5] = [
 ];
 
 impl NodeEdit {
-    /// Whether running work depends on the field, so that the edit has to wait for the lock. Flags never wait.
+    /// Whether running work depends on the field, so that the edit has to wait for the lock. Edits
+    /// of flags never wait.
     #[must_use]
     pub const fn needs_lock(&self) -> bool {
         matches!(
@@ -157,15 +160,15 @@ impl NodeEdit {
         )
     }
 
-    /// Whether the edit gives a class to a node that has none. That is allowed in every state: the compute service has not
-    /// counted such a node.
+    /// Whether the edit gives a resource class to a node that has none. That is allowed in every
+    /// state, because Nova has not counted such a node.
     #[must_use]
     pub const fn is_first_class(&self, node: &NodeRecord) -> bool {
         matches!(self, Self::ResourceClass(_)) && node.resource_class.is_none()
     }
 
-    /// Checks the edit against the node's state. Uniqueness of names and instances is checked by `apply`, which sees
-    /// all nodes.
+    /// Checks the edit against the node's state. Uniqueness of names and instances is checked by
+    /// `apply`, which sees all nodes.
     ///
     /// # Errors
     /// Ironic's status and text.
@@ -287,7 +290,8 @@ impl NodeEdit {
     }
 }
 
-/// Whether a node may be edited at all while it is on its way (Ironic `api/controllers/v1/node.py`, `_check_update`).
+/// Checks that a state transition does not forbid edits of the node (Ironic
+/// `api/controllers/v1/node.py`, `_check_update`).
 ///
 /// # Errors
 /// 409 with Ironic's text.
@@ -300,7 +304,8 @@ pub fn check_editable(node: &NodeRecord) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Whether a node may be deleted, its lock aside, and if not, why. `available_too` is `[conductor]allow_deleting_available_nodes`.
+/// Checks that a node may be deleted, apart from its lock. `available_too` is
+/// `[conductor]allow_deleting_available_nodes`.
 ///
 /// # Errors
 /// Ironic's status and text, in Ironic's order.

@@ -1,4 +1,5 @@
-//! The newest entries in the event log of one BMC, in the memory of its conductor, and which of them operators are told of.
+//! Caches the newest entries of one BMC's event log in its conductor, and decides which of them
+//! raise an alarm.
 
 use super::interface::ReadError;
 use crate::env::Mono;
@@ -8,16 +9,20 @@ use crate::machine::{
     SensorId,
 };
 
-/// Calls of one read. They reach the end of 4,096 IPMI entries, where the BMC can only be read from the first one on.
+/// Limit of calls per read: enough for 4,096 IPMI entries on a BMC that can only be read from the
+/// first entry on.
 const CALLS_MAX: u16 = 4097;
-/// After so many unreadable answers in a row, the log is left alone until the next search: it may be too large.
+/// After this many malformed responses in a row, the log is not read until the next search: it may
+/// be too large.
 const GARBLED_MAX: u8 = 3;
-/// For a day an entry is recent and its node needs attention, so that each shift sees it.
+/// How long an entry counts as recent and its node needs attention: a day, so that each shift sees
+/// it.
 const RECENT_MS: u64 = 24 * 3_600_000;
-/// Least time between two alarms of a node, each of which is a write and takes one of the 64 rows of its history.
+/// Least time between two alarms of a node, each of which is a write and takes one of the 64 rows
+/// of its history.
 const ALARM_PAUSE_MS: u64 = 3_600_000;
 
-/// See the module.
+/// The cached entries, and the state of the read in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct EventLog {
     pub(super) report: LogReport,
@@ -25,7 +30,7 @@ pub(super) struct EventLog {
     watch: Option<LogSource>,
     /// When the log is searched for again.
     search_at: Mono,
-    /// What the calls of the running read have told, and how many they were.
+    /// The accumulated result of the read in progress; `calls` counts its calls.
     read: LogPart,
     calls: u16,
     garbled: u8,
@@ -34,7 +39,7 @@ pub(super) struct EventLog {
 }
 
 impl EventLog {
-    /// Nothing is known, and a read is under way.
+    /// Creates an empty cache with a read in progress.
     pub(super) fn anew() -> Self {
         Self {
             read: LogSource::Start.into(),
@@ -42,7 +47,8 @@ impl EventLog {
         }
     }
 
-    /// Begins a read, unless one is under way. If it is a search, the next one is at `search_at`.
+    /// Begins a read, unless one is in progress. If this read is a search, the next search is at
+    /// `search_at`.
     pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
         if self.source().is_some() {
             return;
@@ -58,12 +64,13 @@ impl EventLog {
         };
     }
 
-    /// What to ask next; `None` between reads.
+    /// Returns the source to read next; `None` between reads.
     pub(super) const fn source(&self) -> Option<&LogSource> {
         self.read.next.as_ref()
     }
 
-    /// Takes the answer of [`Self::source`]. At the end of a read, returns the numbers of new entries by severity.
+    /// Handles the response for [`Self::source`]. At the end of a read, returns the numbers of new
+    /// entries by severity.
     pub(super) fn hear(
         &mut self,
         wall: WallMs,
@@ -121,14 +128,15 @@ impl EventLog {
             return counts;
         };
         let is_first = self.report.total.is_none();
-        // What precedes all known entries is old. A known mark at the end proves nothing: without a clock, events repeat exactly.
+        // Entries before the first known one are old. A known mark at the end proves nothing:
+        // without a clock, events repeat exactly.
         let old = read.entries.iter().position(|entry| self.has(entry.mark));
         for entry in read.entries.iter().skip(old.unwrap_or(0)) {
             if self.has(entry.mark) {
                 continue;
             }
             counts[entry.severity as usize] += u64::from(!is_first);
-            // Without an earlier read, only the clock of the BMC tells what is new.
+            // Without an earlier read, only the BMC's timestamps show which entries are new.
             let is_new = !is_first || entry.at.is_some_and(|at| at.0.abs_diff(wall.0) < RECENT_MS);
             if is_new && entry.severity == Health::Critical {
                 self.critical.push((entry.clone(), wall));
@@ -151,7 +159,7 @@ impl EventLog {
         self.report.total == Some(self.report.entries.len() as u64) && !self.has(mark)
     }
 
-    /// What has to replace the recorded alarm, if anything.
+    /// Returns the alarm that has to replace the recorded one, if any.
     pub(super) fn alarm(&self, recorded: Option<&LogAlarm>, wall: WallMs) -> Option<LogAlarm> {
         let age = |at: WallMs| wall.0.abs_diff(at.0);
         let mut later = self
@@ -186,7 +194,7 @@ impl EventLog {
     }
 }
 
-/// An IPMI entry has only the number of its sensor.
+/// Appends the sensor's name to an IPMI entry, which has only the sensor's number.
 fn named(mut entry: LogEntry, sensors: &[Sensor]) -> LogEntry {
     let is_meant = |sensor: &&Sensor| match sensor.id {
         Some(SensorId::Ipmi { number, .. }) => entry.sensor == Some(number),

@@ -1,8 +1,9 @@
-//! Firmware updates exclude all work at the parent and the children of their node. A DPU loses its power with its server, and a
-//! server can hang when its DPU restarts.
+//! Firmware updates exclude all work at the parent and the children of their node. A DPU loses its
+//! power with its server, and a server can hang when its DPU restarts.
 //!
-//! Relatives have other conductors, so only `apply` can decide which of two requests was first. That makes this a rule of `apply`:
-//! it reads the records alone, not the catalog of steps, and a change needs a new feature level.
+//! Relatives have other conductors, so only `apply` can decide which of two requests was first.
+//! That makes this a rule of `apply`: it reads the records alone, not the catalog of steps, and a
+//! change needs a new feature level.
 
 use super::edit::Refused;
 use super::intent::IntentKind;
@@ -13,7 +14,8 @@ use super::steps::{Flow, Progress, is_for_children, name};
 use crate::state::ClusterState;
 use serde_json::Value;
 
-/// The parent and the children, also those with a power supply of their own: a restart resets the bus between them.
+/// Returns the parent and the children, even those with their own power supply: a restart resets
+/// the bus between them.
 fn relatives<'a>(
     state: &'a ClusterState,
     node: &NodeRecord,
@@ -42,15 +44,15 @@ fn flashing(node: &NodeRecord) -> Option<Progress> {
     found.then_some(progress)
 }
 
-/// Whether the parent or a child of the node has a firmware update, or may still have one whose work
-/// has ended early. `apply` does not use this.
+/// Whether the parent or a child of the node has a firmware update, or may still have one whose
+/// work has ended early. `apply` does not use this.
 #[must_use]
 pub fn relative_flashes(state: &ClusterState, node: &NodeRecord) -> bool {
     relatives(state, node).any(|relative| relative.unfinished.job || flashing(relative).is_some())
 }
 
-/// Whether the work of `node` can run beside the flow of a relative: the flow has asked for it, or another child makes sure that
-/// its parent is still on.
+/// Whether the work of `node` can run during the flow of a relative: either that flow requested it,
+/// or another child is only ensuring that its parent is on.
 fn is_harmless(node: &NodeRecord, flow: &Progress) -> bool {
     let kind = node.intent.as_ref().map(|intent| &intent.kind);
     let Some(IntentKind::Power {
@@ -65,7 +67,7 @@ fn is_harmless(node: &NodeRecord, flow: &Progress) -> bool {
         || *request == PowerRequest::On && node.power_state == Some(PowerState::On)
 }
 
-/// Whether `node` may have the lock that it is taking.
+/// Checks that no firmware update conflicts with the lock that `node` is taking.
 pub(crate) fn check(state: &ClusterState, node: &NodeRecord) -> Result<(), Refused> {
     for relative in relatives(state, node) {
         // A held node does nothing until it gets a lock again.

@@ -1,20 +1,20 @@
-//! A machine that is not in the power state that baton expects, and that baton does not switch.
+//! A machine that is not in the expected power state, and that baton does not switch.
 //!
-//! The record of such a node has the true power state, so users and Nova see the truth, and
-//! [`Held`] remembers the former one until an operator resumes the correction or accepts the state.
+//! The record of such a node has the true power state, which users and Nova see. [`Held`] stores
+//! the expected state until an operator resumes the correction or accepts the actual state.
 
 use super::power::PowerState;
 use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 
-/// See the module.
+/// A correction that is held back until an operator decides.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Held {
     /// The state that a correction would restore.
     pub expected: PowerState,
     /// Why the machine was not corrected.
     pub reason: HoldReason,
-    /// Since when.
+    /// When the hold began.
     pub since: WallMs,
     /// The hardware fault that keeps power sync from starting the machine, while it lasts.
     pub fault: Option<Box<str>>,
@@ -29,7 +29,7 @@ pub enum HoldReason {
     Hold,
     /// Its BMC reported a hardware fault.
     Fault,
-    /// It was on before its BMC stopped responding, or failed to start it again.
+    /// The machine was on before its BMC stopped responding, or the BMC failed to start it again.
     Outage,
     /// It was free in the backup that the cluster was restored from, and may be in use now.
     Restore,
@@ -45,7 +45,7 @@ impl HoldReason {
         Self::Restore,
     ];
 
-    /// Its word in the admin API, selectors and metrics.
+    /// Returns the name used in the admin API, selectors and metrics.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -70,7 +70,7 @@ impl HoldReason {
     }
 }
 
-/// The fault of a machine whose BMC does not say which part has failed.
+/// The fault text if the BMC does not report which part has failed.
 pub(super) const CRITICAL_HEALTH: &str = "the BMC reports critical health";
 
 impl Held {

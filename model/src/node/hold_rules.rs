@@ -7,14 +7,15 @@ use super::power::{Caller, PowerRequest, PowerState, show};
 use super::provision::{ProvisionState, Verb};
 use super::record::NodeRecord;
 
-/// Nova, Metal3 and allocations all pass over a node in maintenance.
+/// The maintenance reason after a restore. Maintenance is used because Nova, Metal3 and allocations
+/// all skip such a node.
 const RESTORE_MAINTENANCE: &str = "The power state of this free machine differs from the backup that \
     the cluster was restored from, so it may be in use. Check it. If it is free, run \
     `baton corrections accept NAME`; if not, adopt it first.";
 
 impl Held {
-    /// The hold of a node that comes from a backup. It ends if the first read finds the same state.
-    /// What baton expected of other machines is out of date.
+    /// Returns the hold for a free node from a backup, which ends if the first read finds the same
+    /// state. Other nodes get none, because their expected state is out of date.
     pub(crate) fn after_restore(node: &NodeRecord) -> Option<Self> {
         if node.is_held_for(HoldReason::Restore) {
             return node.held.as_deref().cloned();
@@ -31,8 +32,8 @@ impl Held {
 }
 
 impl NodeRecord {
-    /// The hold of the node, if an operator has to decide about it now: the machine is known to
-    /// differ, no correction is under way, and nobody has taken the node into maintenance.
+    /// Returns the hold if an operator has to decide about it now: the machine is known to differ,
+    /// no correction is pending, and the node was not put into maintenance.
     #[must_use]
     pub fn awaiting_decision(&self) -> Option<&Held> {
         let differs = self.power_state.is_some() && self.target_power_state.is_none();
@@ -61,8 +62,8 @@ impl NodeRecord {
         }
     }
 
-    /// Ends the hold if work that now takes the lock decides about the power. A request for the
-    /// expected state ends it only by its success.
+    /// Ends the hold if the work that takes the lock determines the power state. A request for the
+    /// expected state ends the hold only when it succeeds.
     pub(crate) fn supersede_hold(&mut self, work: &IntentKind) {
         let decides = |held: &Held| match work {
             IntentKind::Power {
@@ -75,7 +76,7 @@ impl NodeRecord {
             .take_if(|held| held.reason != HoldReason::Restore && decides(held));
     }
 
-    /// Brings the hold in line with a change of the record. This is a rule of `apply`.
+    /// Updates the hold after a change of the record. This is a rule of `apply`.
     pub(crate) fn update_hold(&mut self, old: &Self) {
         let (Some(held), Some(actual)) = (&self.held, self.power_state) else {
             return;
@@ -94,7 +95,8 @@ impl NodeRecord {
     }
 }
 
-/// A machine that may be in use since the backup is neither restarted nor erased.
+/// Refuses verbs that would restart or erase a machine that may have come into use since the
+/// backup.
 pub(super) fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     if !node.is_held_for(HoldReason::Restore) || matches!(verb, Verb::Manage | Verb::Adopt) {
         return Ok(());
@@ -111,8 +113,9 @@ pub(super) fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     Err(Refused::new(409, text))
 }
 
-/// Nova forces the state that it knows, and cannot be told from a user who asks for it. Only after
-/// an outage may it start a healthy machine.
+/// Refuses Nova's requests for the expected state of a held node. Nova enforces its recorded state,
+/// and baton cannot distinguish that from a user's request. Only after an outage may Nova start a
+/// healthy machine.
 pub(super) fn check_compute(node: &NodeRecord, request: PowerRequest) -> Result<(), Refused> {
     let forbids = |held: &&Held| {
         request.target() == held.expected

@@ -1,5 +1,5 @@
-//! What becomes of the findings of an inspection, at a node that exists and at one that is made for a machine that nobody has
-//! enrolled.
+//! Turns the findings of an inspection into changes, for an existing node or for a newly discovered
+//! machine.
 
 use super::edit::NodeEdit;
 use super::record::NodeRecord;
@@ -19,37 +19,38 @@ use serde_json::{Map, Value};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Half of what one change of the state may take. Inventories of large machines have some 100 KiB.
+/// Half of the size limit of a proposal. Inventories of large machines have about 100 KiB.
 const FINDINGS_BYTES_MAX: usize = 512 << 10;
 
-/// The most for all that an inspection changes. One change of the state takes 1 MiB, and a larger one would never be stored.
+/// Limit for all changes of an inspection. A proposal may have 1 MiB, and a larger one would never
+/// be stored.
 const CHANGES_BYTES_MAX: usize = 896 << 10;
 
-/// What an inspection decides on, besides the node.
+/// The inputs of an inspection, besides the node.
 #[derive(Clone, Copy)]
 pub struct Evidence<'a> {
     /// `[inspector]`
     pub options: &'a InspectionOptions,
-    /// The rules, and the ports and former inventory of the node.
+    /// The rules, and the ports and previous inventory of the node.
     pub objects: &'a [Arc<Object>],
-    /// What the machine is made of.
+    /// The hardware inventory.
     pub found: &'a Inventory,
-    /// What the collectors of its agent have sent.
+    /// The data from the agent's collectors.
     pub collected: &'a Json,
 }
 
-/// What an inspection changes.
+/// The changes that result from an inspection.
 #[derive(Serialize)]
 pub struct Inspected {
     /// `properties` of the node.
     pub properties: Json,
-    /// What inspection rules have decided.
+    /// The edits made by inspection rules.
     pub decided: Vec<NodeEdit>,
-    /// What is kept as the inventory.
+    /// The inventory to store.
     pub inventory: Json,
     /// The cards that get a port.
     pub ports: Vec<FoundPort>,
-    /// What changes of the ports then.
+    /// The edits of ports, applied after the new ports are created.
     pub port_edits: Vec<PortEdit>,
     /// The requests that rules ask for.
     pub calls: Vec<WebCall>,
@@ -73,14 +74,15 @@ impl Inspected {
         } = evidence;
         let document = Value::Object(found.document.to_map());
         let mut known = collected.to_map();
-        // Rules and operators rely on these being baton's own words.
+        // Rules and operators rely on these keys being set only by baton.
         known.remove("inspection_rules");
         known.remove("auto_discovered");
         let mut properties = node.properties.to_map();
         describe(&mut properties, found);
         hooks::run(options, objects, &document, &mut known, &mut properties)?;
         let cards = Cards::of(options, &document, &found.ports, &mut known)?;
-        // What Ironic's `ESSENTIAL_PROPERTIES` demands, besides the architecture, which it takes as it is.
+        // Ironic's `ESSENTIAL_PROPERTIES` require this value. They include the architecture too,
+        // but accept any value for it.
         if properties.get("memory_mb").is_none_or(Value::is_null) {
             return Err(format!(
                 "Failed to discover the following properties: memory_mb on node {}. The machine does not report it; set it manually",
@@ -92,7 +94,7 @@ impl Inspected {
             properties: properties.clone(),
             ..node.clone()
         };
-        // Rules for new machines ask for it, as in Ironic.
+        // Rules for discovered machines test this key, as in Ironic.
         known.extend(is_discovered.then(|| ("auto_discovered".to_owned(), Value::Bool(true))));
         let ports = cards.ports(objects);
         let outcome = inspection_rules::apply(objects, &described, &found.document, known, ports)?;
@@ -157,11 +159,11 @@ pub fn bmc_of(found: &Inventory) -> Option<IpAddr> {
         .find(|address| !address.is_unspecified())
 }
 
-/// Makes `node` the node of a machine that nobody has enrolled. Its BMC is known by its address only; inspection rules can set
-/// the rest. Their requests are not sent, since everybody can have a machine discovered.
+/// Fills in `node` for a discovered machine. Only the address of its BMC is set; inspection rules
+/// can set the rest. Their `api-call` requests are not sent, since anyone can trigger a discovery.
 ///
 /// # Errors
-/// Why it cannot be enrolled.
+/// The reason why the machine cannot be enrolled.
 pub fn discovered(mut node: NodeRecord, evidence: Evidence<'_>) -> Result<DiscoveredNode, String> {
     let bmc = bmc_of(evidence.found);
     let place = match (PowerDriver::of(&node), bmc) {
@@ -206,13 +208,14 @@ fn describe(properties: &mut Map<String, Value>, found: &Inventory) {
     if let (Some(vendor), true) = (&found.vendor, vendor.unwrap_or_default().is_empty()) {
         properties.insert("vendor".to_owned(), Value::from(&**vendor));
     }
-    // Unless an operator has said which one is wanted.
+    // A boot mode that an operator has set is kept.
     if let Some(mode) = found.boot_mode
         && boot::capability(properties, "boot_mode").is_none()
     {
         boot::set_capability(properties, "boot_mode", Some(mode.as_str()));
     }
-    // Cray EX and NVIDIA GH200 do not name their instruction set. Ironic records that as an empty text.
+    // Cray EX and NVIDIA GH200 do not name their instruction set. Ironic records that as an empty
+    // text.
     let arch = properties.entry("cpu_arch").or_insert(Value::Null);
     if arch.is_null() {
         *arch = "".into();

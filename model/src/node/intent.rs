@@ -1,7 +1,8 @@
-//! Intents: the exclusive lock of a node *is* the work that holds it.
+//! Intents: a node's exclusive lock, together with a description of the work that holds it.
 //!
-//! An intent enters the log before its first effect and leaves it in the same entry that records the result. So
-//! whoever owns the node next can see what was going on, for whom, and since when.
+//! An intent is committed before its first effect, and removed by the same log entry that records
+//! the result. The next owner of the node can therefore see which work was running, for whom, and
+//! since when.
 
 use super::power::{Caller, PowerRequest};
 use super::provision::Verb;
@@ -14,29 +15,29 @@ use serde::{Deserialize, Serialize};
 /// Work that holds a node's lock.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Intent {
-    /// Unique per node, growing.
+    /// Unique per node, and increasing.
     pub id: IntentId,
-    /// What is being done.
+    /// The kind of work.
     pub kind: IntentKind,
-    /// Who does it.
+    /// The conductor that holds the lock.
     pub holder: ConductorId,
-    /// In which life.
+    /// The holder's session number.
     pub incarnation: Incarnation,
-    /// Under which tenure.
+    /// The node's epoch when the holder took the lock.
     pub epoch: Epoch,
-    /// When it was opened, by the holder's wall clock; a label.
+    /// When it was opened, by the holder's wall clock; only for display.
     pub since: WallMs,
-    /// How long it may take, in seconds; after that it is failed by whoever owns the node.
+    /// The time limit in seconds, after which the owner of the node fails the work.
     pub limit_s: u32,
     /// The API request that asked for it.
     pub request: Option<RequestId>,
-    /// The last BMC write that was announced. None leaves before its announcement is in the log, so a successor knows
-    /// which session to end, and what may have happened.
+    /// The last BMC write that was announced. No write is sent before its announcement is
+    /// committed, so a successor can tell which BMC session to end, and what may have happened.
     pub write: Option<BmcWrite>,
 }
 
 impl Intent {
-    /// The life of the conductor that holds it.
+    /// Returns the session of the conductor that holds the lock.
     #[must_use]
     pub const fn holder_session(&self) -> Session {
         Session {
@@ -46,55 +47,56 @@ impl Intent {
     }
 }
 
-/// A BMC write that is about to leave, or has left.
+/// A BMC write that is about to be sent, or has been sent.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BmcWrite {
-    /// The session that it uses; it leaves in no other.
+    /// The only BMC session in which the write may be sent.
     pub session: BmcSession,
     /// The command.
     pub command: BmcCommand,
-    /// The BMC took it. Noted only where a repetition would do harm ([`BmcCommand::is_repeatable`]).
+    /// Whether the BMC accepted the write. Recorded only where a repetition would do harm
+    /// ([`BmcCommand::is_repeatable`]).
     pub accepted: bool,
 }
 
-/// Where the log says what becomes of locks. Operators of Ironic search for this name.
+/// The log target for lock changes. Operators of Ironic search for this name.
 pub const LOCK_LOG: &str = "ironic.conductor.task_manager";
 
-/// Where the log says how nodes move through the provision states. Operators of Ironic search for this name.
+/// The log target for provision state changes. Operators of Ironic search for this name.
 pub const STATE_LOG: &str = "ironic.common.states";
 
-/// What an intent does.
+/// The kind of work that holds a lock.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum IntentKind {
     /// A power change.
     Power {
-        /// What was asked for.
+        /// The requested change.
         request: PowerRequest,
         /// The caller's timeout in seconds, if it gave one.
         timeout_s: Option<u32>,
-        /// On whose behalf; power sync, if nobody's.
+        /// Who requested the change; `None` for power sync.
         caller: Option<Caller>,
     },
-    /// A provision verb with a worker behind it.
+    /// The work of a provision verb.
     Provision {
         /// The verb.
         verb: Verb,
     },
-    /// A single command to the machine's BMC that is no power change.
+    /// A single BMC command other than a power change.
     Command(BmcCommand),
     /// A change of the machine's networks and volumes alone.
     #[serde(serialize_with = "Since::<2>::variant")]
     Connect(Rewiring),
 }
 
-/// Why a machine is connected anew outside of provision work.
+/// The reason to change a machine's networks and volumes outside of provision work.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Rewiring {
-    /// Work has failed or was aborted, and may have left it anywhere.
+    /// Work has failed or was aborted, and may have left the machine in any network.
     CleanUp,
-    /// Its instance has got another VIF.
+    /// A VIF was attached to its instance.
     Attach,
-    /// Its instance is to lose this VIF.
+    /// This VIF is to be detached from its instance.
     Detach(Box<str>),
 }
 

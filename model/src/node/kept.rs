@@ -1,12 +1,12 @@
-//! [`Kept`]: fields that baton keeps for its users and decides nothing by.
+//! [`Kept`]: fields that baton stores for its users without acting on them.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Fields by their names in the API, each as JSON text, so that a list of thousands is written without parsing one. A new field
-/// needs no new stored format: it is one more name in this map.
+/// Fields by their names in the API, each as JSON text, so that a list of thousands is written
+/// without parsing one. A new field needs no new stored format: it is one more name in this map.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Kept(BTreeMap<Box<str>, Box<str>>);
 
@@ -32,7 +32,7 @@ impl Kept {
         serde_json::from_str(self.get(name)?).ok()
     }
 
-    /// Takes over the fields of `news`. Null and the empty object are what a field has that is not there.
+    /// Merges in the fields of `changes`. Null or an empty object removes a field.
     pub fn update(&mut self, news: Self) {
         for (name, text) in news.0 {
             if matches!(&*text, "null" | "{}") {

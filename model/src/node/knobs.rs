@@ -1,4 +1,4 @@
-//! The options that decisions about a node obey.
+//! The configuration options that decisions about a node depend on.
 
 use super::steps::CleaningRunbooks;
 use crate::corrections::Limit;
@@ -7,7 +7,7 @@ use crate::inspection::options::InspectionOptions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The options that the core obeys; see `[conductor]` in the configuration.
+/// The options of the node core; see `[conductor]` in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Knobs {
     /// `sync_power_state_interval`; `None` switches power sync off.
@@ -16,11 +16,11 @@ pub struct Knobs {
     pub sync_retries_max: u32,
     /// `force_power_state_during_sync`
     pub force: bool,
-    /// What keeps power sync from switching many machines, or broken ones.
+    /// The limits that keep power sync from switching many machines, or broken ones.
     pub safeguards: Safeguards,
     /// `enable_health_monitoring`
     pub health: bool,
-    /// `[sensor_data]interval`; `None` if sensors are read only when somebody looks.
+    /// `[sensor_data]interval`; `None` if sensors are read only on request.
     pub sensor_interval: Option<Duration>,
     /// `[sensor_data]enable_for_undeployed_nodes`
     pub sensors_of_undeployed: bool,
@@ -48,16 +48,17 @@ pub struct Knobs {
     pub fake_delay: RandomDelay,
     /// How often a change of the boot device is tried.
     pub boot_tries: BootTries,
-    /// How much at once, and how long a `wait` step.
+    /// The concurrency limits, and the maximum duration of a `wait` step.
     pub limits: Limits,
     /// Where machines and their BMCs fetch files from this conductor; `None` if they cannot.
     pub files_url: Option<Box<str>>,
-    /// What nodes can use without naming it themselves.
+    /// The services and defaults that the configuration provides.
     pub provided: Provided,
-    /// `fast_track`: leave the deploy agent running after cleaning and inspection, and use it again if it has called within this
-    /// time; `None` if each work boots it.
+    /// `fast_track`: leave the deploy agent running after cleaning and inspection, and use it again
+    /// if it has called within this time; `None` if each work boots it.
     pub fast_track: Option<Duration>,
-    /// `allow_provisioning_in_maintenance`: steps pause while the node is in maintenance, and do not fail.
+    /// `allow_provisioning_in_maintenance`: steps pause while the node is in maintenance, and do
+    /// not fail.
     pub pauses: bool,
     /// Priorities of clean steps, by `interface.step`, that replace those of the deploy agent.
     pub clean_priorities: BTreeMap<Box<str>, u32>,
@@ -93,17 +94,18 @@ impl Default for Safeguards {
     }
 }
 
-/// A delay between two bounds, the shorter ones likelier: Ironic's `[fake]*_delay`, a triangle with its top at the start.
+/// A random delay with a triangular distribution in which shorter delays are likelier, like
+/// Ironic's `[fake]*_delay`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct RandomDelay {
-    /// The shortest.
+    /// The lower bound.
     pub shortest: Duration,
-    /// The longest; the same where it is fixed.
+    /// The upper bound; equal to `shortest` for a fixed delay.
     pub longest: Duration,
 }
 
 impl RandomDelay {
-    /// The delay that this draw stands for.
+    /// Maps a uniformly random number to a delay.
     #[must_use]
     pub fn drawn(self, draw: u64) -> Duration {
         /// Two million steps are finer than any clock here.
@@ -115,7 +117,8 @@ impl RandomDelay {
     }
 }
 
-/// How often a Redfish BMC that says "not now" is told its boot device; see `[redfish]`.
+/// Retries for setting the boot device of a Redfish BMC that temporarily refuses it; see
+/// `[redfish]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BootTries {
     /// `post_boot_retry_attempts`
@@ -134,7 +137,8 @@ impl Default for BootTries {
 }
 
 impl BootTries {
-    /// The pause after so many tries; none after the last. It doubles from a second on, within its bounds.
+    /// Returns the backoff after `tries` attempts, or `None` after the last. It starts at one
+    /// second and doubles, within its bounds.
     #[must_use]
     pub fn pause_after(self, tries: u32) -> Option<Duration> {
         let grown = Duration::from_secs(1 << tries.saturating_sub(1).min(16));
@@ -163,7 +167,8 @@ impl Default for Limits {
     }
 }
 
-/// The time limits of waiting states; `None` waits for ever. Holds wait for a user and have no limit.
+/// The time limits of waiting states; `None` waits for ever. Holds wait for a user and have no
+/// limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitLimits {
     /// `deploy_callback_timeout`

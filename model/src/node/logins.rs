@@ -1,4 +1,4 @@
-//! What a record holds about logins at its BMC: the refused ones, and the previous password (ADR 41).
+//! The login state in a node record: refused logins, and the previous password (ADR 41).
 
 use crate::ids::{LogIndex, WallMs};
 use crate::json::Json;
@@ -8,22 +8,22 @@ use std::time::Duration;
 /// The feature level from which this is stored.
 pub const LEVEL: u32 = 3;
 
-/// The budget of a BMC: the most refused logins in a fraction of `auth_breaker_open`. By default, two
-/// in 75 s and three in 15 minutes. iDRAC and Supermicro lock after three in at most 60 s, and GB200
-/// after four in 600 s.
+/// The budget of a BMC: the most refused logins in a fraction of `auth_breaker_open`. By default,
+/// two in 75 s and three in 15 minutes. iDRAC and Supermicro lock after three in at most 60 s, and
+/// GB200 after four in 600 s.
 const BUDGET: [(usize, u32); 2] = [(2, 12), (REFUSALS_KEPT, 1)];
 
 /// Older refusals do not matter to [`BUDGET`].
 const REFUSALS_KEPT: usize = 3;
 
-/// See the module. A node whose login works has none.
+/// The refused logins and the previous password of a node. A node whose login works has none.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Logins {
     /// When the BMC refused a login, since it last accepted one. The newest is the last.
     pub refused: Vec<WallMs>,
-    /// The log entry that recorded the newest of them.
+    /// The log entry that recorded the newest refusal.
     pub refused_index: LogIndex,
-    /// What the BMC said then.
+    /// The BMC's error message for the newest refusal.
     pub reason: Box<str>,
     /// The password that `driver_info` had before, until the new one has worked.
     pub previous: Option<PreviousPassword>,
@@ -42,7 +42,7 @@ pub struct PreviousPassword {
     pub index: LogIndex,
 }
 
-/// How far a change of the password is.
+/// The stage of a password change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Stage {
     /// The new password is tried next.
@@ -60,7 +60,7 @@ pub struct LoginReport {
     pub refused: Vec<WallMs>,
     /// Replaces [`Logins::reason`].
     pub reason: Box<str>,
-    /// The change of the password that `stage` is about. A later change is left alone.
+    /// The log index of the password change that `stage` refers to. A later change is not affected.
     pub index: LogIndex,
     /// `None` once the new password has worked.
     pub stage: Option<Stage>,
@@ -88,12 +88,14 @@ impl LoginReport {
     }
 }
 
-/// The time between two readings of wall clocks. A refusal from a clock that is far ahead is old too.
+/// Returns the absolute difference of two wall-clock times, so that a refusal from a clock that is
+/// far ahead counts as old too.
 pub(crate) const fn age(at: WallMs, now: WallMs) -> Duration {
     Duration::from_millis(now.0.abs_diff(at.0))
 }
 
-/// How long it takes until the budget has room for a login and `reserve` more; `None` if it has.
+/// Returns the time until the budget allows one login plus `reserve` more; `None` if it does
+/// already.
 #[must_use]
 pub fn budget_wait(
     refused: impl IntoIterator<Item = WallMs>,
@@ -118,7 +120,8 @@ mod tests {
     const WINDOW: Duration = Duration::from_secs(900);
 
     proptest! {
-        /// Whenever logins are wanted, those that get through stay below the vendors' thresholds.
+        /// For any timing of attempts, the admitted logins stay below the vendors' lockout
+        /// thresholds.
         #[test]
         fn the_budget_is_below_the_lockout_thresholds(
             pauses in prop::collection::vec((0..200_000u64, 0..2usize), 1..80),

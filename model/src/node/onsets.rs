@@ -1,11 +1,13 @@
-//! When the troubles of a node began. `apply` keeps these times, so that an attempt that fails again does not change them.
+//! When the problems of a node began. `apply` maintains these times, so that a repeated failure
+//! does not change them.
 
 use super::record::{Fault, NodeRecord, Onsets};
 use crate::ids::WallMs;
 use crate::machine::Health;
 
 impl Onsets {
-    /// Those of a node. For a trouble that an older version has recorded, the last change of the node is the best guess.
+    /// Returns the onsets of a node. For a problem that an older version recorded, the last change
+    /// of the node is the best estimate.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Self {
         let known = node.onsets.as_deref().copied().unwrap_or_default();
@@ -17,11 +19,11 @@ impl Onsets {
         }
     }
 
-    /// What the record keeps after a change at this time: nothing, if the node has no trouble.
+    /// Returns the value to store after a change at time `at`; `None` if the node has no problem.
     pub(crate) fn after(old: &NodeRecord, new: &NodeRecord, at: WallMs) -> Option<Box<Self>> {
         let before = Self::of(old);
         let since = |known: Option<WallMs>, is_same: bool| known.filter(|_| is_same).unwrap_or(at);
-        // Each attempt takes the refusal out of the record before anybody knows whether the login works.
+        // Each attempt clears the refusal in the record before the result of the login is known.
         let is_in_doubt = new.is_locked() || new.fault == Some(Fault::Power);
         let onsets = Self {
             fault: new

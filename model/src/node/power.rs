@@ -1,10 +1,10 @@
-//! Power states and power requests, with Ironic's words.
+//! Power states and power requests, with Ironic's names.
 
 use crate::machine::PowerReading;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The recorded power state of a machine; Ironic's `null` is `None` around it.
+/// The recorded power state of a machine. Ironic's `null` is `None` in an `Option<PowerState>`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum PowerState {
     /// The machine is on.
@@ -19,7 +19,7 @@ pub enum PowerState {
 }
 
 impl PowerState {
-    /// Ironic's word.
+    /// Returns Ironic's name of the state.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -29,7 +29,7 @@ impl PowerState {
         }
     }
 
-    /// The state of a machine that differs from this one.
+    /// Returns the opposite state; `On` for `Error`.
     #[must_use]
     pub const fn opposite(self) -> Self {
         match self {
@@ -58,13 +58,13 @@ impl fmt::Display for PowerState {
 /// How `last_error` begins after a power request has failed or was cancelled, as in Ironic.
 pub const FAILED: &str = "Failed to change power state";
 
-/// How texts show a recorded state that may be null; Ironic prints Python's `None`.
+/// Formats an optional state for messages; Ironic prints Python's `None`.
 #[must_use]
 pub fn show(state: Option<PowerState>) -> &'static str {
     state.map_or("None", PowerState::as_str)
 }
 
-/// What a user or baton itself asks of a machine's power.
+/// A power change that a user or baton requests.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum PowerRequest {
     /// Switch on.
@@ -94,7 +94,7 @@ impl PowerRequest {
         Self::SoftOff,
     ];
 
-    /// Ironic's word.
+    /// Returns Ironic's name of the request.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -106,7 +106,7 @@ impl PowerRequest {
         }
     }
 
-    /// The request that a word names.
+    /// Parses Ironic's name of a request.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
         Self::ALL
@@ -114,7 +114,7 @@ impl PowerRequest {
             .find(|request| request.as_str() == word)
     }
 
-    /// Where the machine is to end up; the value of `target_power_state` meanwhile.
+    /// Returns the final state, which is `target_power_state` while the request runs.
     #[must_use]
     pub const fn target(self) -> PowerState {
         match self {
@@ -137,7 +137,8 @@ impl PowerRequest {
 }
 
 impl From<PowerState> for PowerRequest {
-    /// The hard request that forces a state; `Error` is never forced and maps to `Off` only for totality.
+    /// The hard request that forces a state; `Error` is never forced and maps to `Off` only for
+    /// totality.
     fn from(state: PowerState) -> Self {
         match state {
             PowerState::On => Self::On,
@@ -152,14 +153,14 @@ impl fmt::Display for PowerRequest {
     }
 }
 
-/// On whose behalf a power request came.
+/// The origin of a power request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Caller {
     /// A person or a tool.
     Operator,
-    /// The compute service, which need not be kept from undoing what it asked for itself.
+    /// Nova. The race guard lets it undo changes that it requested itself.
     Compute,
-    /// The owner of a node that shares its power, for a request that it was asked.
+    /// The conductor of a parent or child node, as part of a request for that node.
     Relative,
 }
 
@@ -168,9 +169,9 @@ pub enum Caller {
 pub enum PowerCause {
     /// A request through the API.
     User,
-    /// Power sync found a difference, or forced one away.
+    /// Power sync found a difference, or corrected one.
     Sync,
-    /// The BMC answered again after a power fault.
+    /// The BMC responded again after a power fault.
     Recovery,
     /// The first read, while the node became manageable.
     Verify,
@@ -178,7 +179,7 @@ pub enum PowerCause {
     Step,
     /// A request of the compute service itself.
     Compute,
-    /// The node was adopted: nothing changed, but the compute service has never heard of its state.
+    /// The node was adopted: nothing changed, but Nova has not been notified of its state.
     Adoption,
     /// A request for another state failed, so the machine may still change to that one.
     Unmet,

@@ -1,7 +1,8 @@
 //! The provision state machine: every state, every verb, one table.
 //!
-//! Source of the rows: Ironic `ironic/common/states.py` (the machine's `add_transition` calls), in its order. A move
-//! that is not in [`MOVES`] does not exist; nothing outside this module decides whether a move is legal.
+//! Source of the rows: Ironic `ironic/common/states.py` (the machine's `add_transition` calls), in
+//! its order. A move that is not in [`MOVES`] does not exist; nothing outside this module decides
+//! whether a move is legal.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -13,7 +14,7 @@ use ProvisionState::{
     ServiceWait, Servicing, UnrescueFailed, Unrescuing, Verifying, WaitCallBack,
 };
 
-/// A provision state, with Ironic's word.
+/// A provision state, with Ironic's name.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -111,14 +112,14 @@ pub enum ProvisionState {
     ServiceHold,
 }
 
-/// What moves a node from state to state: a user's verb, or an event of its own work.
+/// The trigger of a provision state transition: a user's verb, or an event of the node's work.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Verb {
-    /// User: check that the BMC answers, or return to `manageable`.
+    /// User: verify that the BMC responds, or return to `manageable`.
     Manage,
     /// User: make available.
     Provide,
-    /// User: look at the hardware.
+    /// User: inspect the hardware.
     Inspect,
     /// User: manual cleaning. Event: the tear-down is done and automated cleaning starts.
     Clean,
@@ -284,7 +285,7 @@ impl ProvisionState {
         Self::ServiceHold,
     ];
 
-    /// Ironic's word.
+    /// Returns Ironic's name of the state.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -321,13 +322,13 @@ impl ProvisionState {
         }
     }
 
-    /// The state that a word names.
+    /// Parses Ironic's name of a state.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|state| state.as_str() == word)
     }
 
-    /// Where `verb` leads from here; `None` if it leads nowhere.
+    /// Returns the state that `verb` leads to; `None` if the transition is not allowed.
     #[must_use]
     pub fn after(self, verb: Verb) -> Option<Self> {
         MOVES
@@ -336,7 +337,7 @@ impl ProvisionState {
             .map(|(_, _, to)| *to)
     }
 
-    /// Stable states rest until a user acts.
+    /// Whether the node stays in this state until a user acts.
     #[must_use]
     pub const fn is_stable(self) -> bool {
         matches!(
@@ -345,7 +346,8 @@ impl ProvisionState {
         )
     }
 
-    /// States in which the work waits for something outside: a ramdisk, an asynchronous step, a user.
+    /// States in which the work waits for something outside: a ramdisk, an asynchronous step, a
+    /// user.
     #[must_use]
     pub const fn is_waiting(self) -> bool {
         matches!(
@@ -378,7 +380,7 @@ impl ProvisionState {
         )
     }
 
-    /// Whether the machine belongs to an instance that was deployed, and no work on it is under way.
+    /// Whether the machine has a deployed instance, and no work on it is running.
     #[must_use]
     pub const fn is_deployed(self) -> bool {
         matches!(
@@ -438,7 +440,8 @@ impl ProvisionState {
         }
     }
 
-    /// What a new owner does with a node that it finds in this state (Ironic: `conductor/base_manager.py:_fail_transient_state`).
+    /// Returns how a new owner handles a node in this state (Ironic:
+    /// `conductor/base_manager.py:_fail_transient_state`).
     #[must_use]
     pub const fn at_takeover(self) -> Takeover {
         match self {
@@ -447,7 +450,8 @@ impl ProvisionState {
             | ServiceFailed => Takeover::Keep,
             WaitCallBack | CleanWait | InspectWait | RescueWait | ServiceWait | DeployHold
             | CleanHold | ServiceHold => Takeover::KeepWaiting,
-            // Reading a BMC again harms nobody, nor does switching off what is to be torn down.
+            // It is harmless to read a BMC again, or to switch off a machine that is being torn
+            // down.
             Verifying | Inspecting | Adopting | Deleting | Rescuing | Unrescuing => {
                 Takeover::Resume
             }
@@ -455,13 +459,14 @@ impl ProvisionState {
         }
     }
 
-    /// Whether power sync passes over a node in this state (Ironic `manager.py`, `SYNC_EXCLUDED_STATES`).
+    /// Whether power sync skips a node in this state (Ironic `manager.py`, `SYNC_EXCLUDED_STATES`).
     #[must_use]
     pub const fn is_excluded_from_power_sync(self) -> bool {
         matches!(self, WaitCallBack | CleanWait | Enroll | AdoptFailed)
     }
 
-    /// Whether a user may edit the node although it is on its way (Ironic `UPDATE_ALLOWED_STATES`).
+    /// Whether a user may edit the node although it has a target state (Ironic
+    /// `UPDATE_ALLOWED_STATES`).
     #[must_use]
     pub const fn allows_edit_in_transition(self) -> bool {
         matches!(
@@ -482,16 +487,16 @@ impl ProvisionState {
     }
 }
 
-/// The answer of [`ProvisionState::at_takeover`].
+/// The result of [`ProvisionState::at_takeover`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Takeover {
-    /// Nothing was going on.
+    /// No work was running.
     Keep,
     /// Keep waiting; the deadline counts on at the new owner.
     KeepWaiting,
     /// Do the work again from its start: it is idempotent.
     Resume,
-    /// The work cannot be known to be whole: event `fail`, with the reason in `last_error`.
+    /// The work may be incomplete: apply the event `fail`, with the reason in `last_error`.
     Fail,
 }
 
@@ -524,7 +529,7 @@ impl Verb {
         Self::Hold,
     ];
 
-    /// Ironic's word for the event.
+    /// Returns Ironic's name of the event.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -549,7 +554,7 @@ impl Verb {
         }
     }
 
-    /// The verb that the API's `target` word names; events of baton's own work have none.
+    /// Parses the API's `target` value. The internal events have no such value.
     #[must_use]
     pub fn parse_target(word: &str) -> Option<Self> {
         Some(match word {
@@ -570,8 +575,8 @@ impl Verb {
         })
     }
 
-    /// Whether a user may ask for this move in `state`. The table holds events and verbs alike; `manage` in `cleaning`
-    /// and `clean` in `deleting` are baton's own.
+    /// Whether a user may ask for this move in `state`. The table holds events and verbs alike;
+    /// `manage` in `cleaning` and `clean` in `deleting` are baton's own.
     #[must_use]
     pub fn is_for_users(self, state: ProvisionState) -> bool {
         match self {

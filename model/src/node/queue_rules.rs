@@ -4,7 +4,7 @@ use super::queued::Queued;
 use super::record::NodeRecord;
 
 impl NodeRecord {
-    /// Clients see a queued change as one that is under way.
+    /// Queues a change. It sets `target_power_state`, so clients see it as in progress.
     pub(crate) fn enqueue(&mut self, queued: Queued) {
         self.target_power_state = Some(queued.request.target());
         self.queued = Some(Box::new(queued));
@@ -16,7 +16,8 @@ impl NodeRecord {
         }
     }
 
-    /// Somebody may have their hands in a machine that enters maintenance. This is a rule of `apply`.
+    /// Cancels the queued change when the node enters maintenance, because a technician may be
+    /// working on the machine. This is a rule of `apply`.
     pub(crate) fn update_queued(&mut self, old: &Self) {
         if let Some(queued) = self
             .queued

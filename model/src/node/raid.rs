@@ -7,7 +7,8 @@ use crate::command::NodeChange;
 use crate::json::Json;
 use serde_json::Value;
 
-/// What the end of a step changes. `found` is what the agent says of the volumes; empty after they were deleted.
+/// Returns the changes after a RAID step. `found` has the volumes that the agent reports; it is
+/// empty after they were deleted.
 pub(super) fn changed(node: &NodeRecord, found: Json) -> Vec<NodeChange> {
     let mut properties = node.properties.to_map();
     let volumes = found.to_map().remove("logical_disks");
@@ -17,7 +18,7 @@ pub(super) fn changed(node: &NodeRecord, found: Json) -> Vec<NodeChange> {
         .into_iter()
         .flatten();
     match volumes.find(|volume| volume["is_root_volume"] == true) {
-        // Images go there from now on.
+        // Images are written to the root volume from now on.
         Some(root) => {
             if let Some(size) = root["size_gb"].as_u64() {
                 properties.insert("local_gb".to_owned(), size.into());

@@ -1,8 +1,8 @@
-//! The ramdisk that a node boots, and the deploy agent in it, as `driver_internal_info` has them. So any conductor can serve its
-//! files, know its agent, and go on with its work.
+//! The state of a node's ramdisk and its deploy agent, stored in `driver_internal_info`. Any
+//! conductor can therefore serve the boot files, authenticate the agent, and continue the work.
 //!
-//! `agent_url`, `agent_version`, `agent_verify_ca` and `agent_secret_token` are Ironic's keys; what Ironic keeps in files and
-//! in memory is in `agent_boot`.
+//! `agent_url`, `agent_version`, `agent_verify_ca` and `agent_secret_token` are Ironic's keys.
+//! `agent_boot` has the state that Ironic keeps in files and in memory.
 
 use super::provision::ProvisionState;
 use super::record::NodeRecord;
@@ -19,10 +19,11 @@ const CERTIFICATE: &str = "agent_verify_ca";
 const TOKEN: &str = "agent_secret_token";
 const BOOT: &str = "agent_boot";
 
-/// The hash of the rescue password, in the arguments of the request and in `instance_info`, where Ironic has it too.
+/// The hash of the rescue password, in the arguments of the request and in `instance_info`, where
+/// Ironic has it too.
 pub const HASHED_PASSWORD: &str = "hashed_rescue_password";
 
-/// Boots of a ramdisk for the same purpose: the first, and another one if it brings no agent.
+/// Limit of ramdisk boots for the same purpose: the first, and one retry if no agent calls.
 pub(super) const BOOTS_MAX: u32 = 2;
 
 /// Random bits for the secrets of one boot: 128 for the addresses of its files, 256 for the agent.
@@ -40,7 +41,7 @@ pub enum BootWay {
 }
 
 impl BootWay {
-    /// The way of the node's boot interface; `None` if it boots no ramdisk.
+    /// Returns the method of the node's boot interface; `None` if it boots no ramdisk.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Option<Self> {
         match &*node.interfaces.boot {
@@ -51,7 +52,7 @@ impl BootWay {
         }
     }
 
-    /// What the machine is told to boot from.
+    /// Returns the boot device for this method.
     #[must_use]
     pub const fn device(self) -> BootDevice {
         match self {
@@ -62,8 +63,8 @@ impl BootWay {
     }
 }
 
-/// Whether the instance is on a volume that iPXE boots, so that no image is written (Ironic `storage/cinder.py`,
-/// `should_write_image`).
+/// Whether the instance is on a volume that iPXE boots, so that no image is written (Ironic
+/// `storage/cinder.py`, `should_write_image`).
 #[must_use]
 pub fn boots_from_volume(node: &NodeRecord) -> bool {
     node.interfaces.has_volumes()
@@ -97,8 +98,9 @@ pub const fn is_rescued(node: &NodeRecord) -> bool {
     )
 }
 
-/// The key in `driver_info` and the address of an ISO image with the deploy agent that the operator has made. Its kernel parameters
-/// name the address of the API. The same agent rescues, so files of its own for that are a choice.
+/// Returns the `driver_info` key and the URL of an operator's own ISO image with the deploy agent.
+/// Its kernel parameters contain the address of the API. The same agent performs a rescue, so
+/// separate rescue files are optional.
 pub(crate) fn named_medium(node: &NodeRecord, is_rescue: bool) -> Option<(&'static str, String)> {
     if !boots_iso(node) || !node.driver_info.as_str().contains("_iso") {
         return None;
@@ -133,12 +135,12 @@ pub fn is_medium_url(url: &str) -> bool {
     node.is_some_and(|node| uuid::Uuid::try_parse(node).is_ok())
 }
 
-/// What a deploy agent says of itself in a heartbeat.
+/// The content of a deploy agent's heartbeat.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// What proves that it is the agent of this boot.
+    /// The token that authenticates the agent of this boot.
     pub token: Box<str>,
-    /// Where it takes commands.
+    /// The URL of the agent's API.
     pub url: Box<str>,
     /// Its version.
     pub version: Box<str>,
@@ -155,11 +157,11 @@ impl std::fmt::Debug for Heartbeat {
     }
 }
 
-/// What is known of one boot.
+/// The state of one ramdisk boot.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Boot {
-    /// Part of the addresses of its files, which nobody can guess.
+    /// An unguessable part of the URLs of its files.
     files_token: Box<str>,
     /// Boots for the same purpose, this one included.
     count: u32,
@@ -171,12 +173,13 @@ struct Boot {
     listed: Option<(Flow, Json)>,
 }
 
-/// The ramdisk of a node. It exists from when the machine is about to boot it until its work is over.
+/// The ramdisk of a node. It exists from when the machine is about to boot it until its work is
+/// over.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Ramdisk {
     boot: Boot,
     token: Box<str>,
-    /// Where the agent is, once it has called.
+    /// The URL of the agent, after its first heartbeat.
     pub url: Option<Box<str>>,
     /// The certificate of that address.
     pub certificate: Option<Box<str>>,
@@ -233,13 +236,14 @@ impl Ramdisk {
         &self.boot.files_token
     }
 
-    /// What the agent proves itself with.
+    /// Returns the token that authenticates the agent.
     #[must_use]
     pub fn token(&self) -> &str {
         &self.token
     }
 
-    /// The token, for whoever looks it up first. On an ISO image that baton has made, the agent has it already.
+    /// Returns the token for the first lookup only. An agent on an ISO image that baton has made
+    /// has it already.
     #[must_use]
     pub fn token_to_give(&self, node: &NodeRecord) -> Option<&str> {
         let is_free = !self.boot.was_looked_up && self.url.is_none();
@@ -247,8 +251,9 @@ impl Ramdisk {
         (is_free && !has_it).then_some(&self.token)
     }
 
-    /// The token, for the ISO image that baton makes. Not after a lookup: that boot has used the network, where the key of
-    /// its files is public, and its node may have got another boot interface since.
+    /// Returns the token to embed in baton's ISO image; `None` after a lookup. Such a boot has used
+    /// the network, where the key of its files is public, and the node may have got another boot
+    /// interface since.
     #[must_use]
     pub fn token_for_medium(&self, node: &NodeRecord) -> Option<&str> {
         (boots_iso(node) && !self.boot.was_looked_up).then_some(&self.token)
@@ -269,7 +274,7 @@ impl Ramdisk {
         (*known == flow).then_some(version)
     }
 
-    /// `info` with a new boot in it, after `boots` for the same purpose.
+    /// Stores a new boot in `info`, after `boots` earlier boots for the same purpose.
     pub(super) fn begin(info: &mut Map<String, Value>, chance: &Chance, boots: u32) {
         forget(info);
         let (files, token) = chance.split_at(2);
@@ -282,7 +287,7 @@ impl Ramdisk {
         boot.write(info);
     }
 
-    /// `info` once the agent has called.
+    /// Stores the agent's heartbeat in `info`.
     pub(super) fn called(info: &mut Map<String, Value>, heartbeat: &Heartbeat) {
         info.insert(URL.to_owned(), Value::from(&*heartbeat.url));
         info.insert(VERSION.to_owned(), Value::from(&*heartbeat.version));
@@ -292,7 +297,7 @@ impl Ramdisk {
         };
     }
 
-    /// `info` once the agent's steps are known.
+    /// Stores in `info` that the agent's steps have been listed.
     pub(super) fn note_list(&self, info: &mut Map<String, Value>, flow: Flow, version: Json) {
         let listed = Some((flow, version));
         let boot = Boot {
@@ -302,7 +307,8 @@ impl Ramdisk {
         boot.write(info);
     }
 
-    /// `info` once a flow has ended and the agent stays. The next flow has to ask for its steps.
+    /// Clears the list of steps in `info` when a flow ends and the agent stays. The next flow has
+    /// to list its own steps.
     pub(super) fn forget_list(&self, info: &mut Map<String, Value>) {
         let boot = Boot {
             listed: None,
@@ -311,7 +317,7 @@ impl Ramdisk {
         boot.write(info);
     }
 
-    /// `info` once the agent has carried out a step.
+    /// Counts in `info` one more step that the agent has run.
     pub(super) fn note_step(&self, info: &mut Map<String, Value>) {
         let boot = Boot {
             steps_run: self.boot.steps_run.saturating_add(1),
@@ -332,10 +338,10 @@ impl Ramdisk {
         Json::from_map(&info)
     }
 
-    /// Whether a heartbeat says something that is not known.
+    /// Whether a heartbeat changes the stored URL or certificate.
     ///
     /// # Errors
-    /// Ironic's text for an agent that is not the one of this boot.
+    /// Ironic's text if the agent does not belong to this boot.
     pub(super) fn is_news(&self, heartbeat: &Heartbeat) -> Result<bool, &'static str> {
         if !is_same(&heartbeat.token, &self.token) {
             return Err(NO_TOKEN);
@@ -350,7 +356,7 @@ impl Ramdisk {
     }
 }
 
-/// The answer to an agent that does not prove itself.
+/// The error message for an agent without a valid token.
 pub(super) const NO_TOKEN: &str = "Invalid or missing agent token received.";
 
 impl Boot {

@@ -1,4 +1,5 @@
-//! The replicated record of a node: Ironic's fields, and the few of our own that ownership and locking need.
+//! The replicated record of a node: Ironic's fields, and the few of our own that ownership and
+//! locking need.
 
 use super::detour::Detour;
 use super::held::Held;
@@ -42,7 +43,7 @@ impl Fault {
     /// Every fault.
     pub const ALL: [Self; 4] = [Self::Power, Self::Clean, Self::RescueAbort, Self::Service];
 
-    /// Ironic's word.
+    /// Returns Ironic's name of the fault.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -54,7 +55,8 @@ impl Fault {
     }
 }
 
-/// The hardware interfaces of a node, one name each (Ironic's `*_interface` fields). Empty: the driver has none.
+/// The hardware interfaces of a node, one name each (Ironic's `*_interface` fields). Empty: the
+/// driver has none.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each field is Ironic's `<name>_interface`")]
 pub struct Interfaces {
@@ -71,7 +73,7 @@ pub struct Interfaces {
     pub rescue: Box<str>,
     pub storage: Box<str>,
     pub vendor: Box<str>,
-    /// By slot: the name that the API shows, where that is a maker's name for the interface above.
+    /// By slot: the vendor-specific alias that the API shows in place of the interface above.
     #[serde(default, with = "Since::<2>")]
     pub aliases: BTreeMap<Box<str>, Box<str>>,
 }
@@ -84,16 +86,17 @@ impl Interfaces {
     }
 }
 
-/// API requests for work that a node remembers at most. A request is repeated by the conductor that carries it, within
-/// seconds and with the same id, when the owner vanished before it answered. As many others may have been carried out
-/// meanwhile as may wait for the lock (`node::core::QUEUE_MAX`). Once nothing was asked for a while they are forgotten, so
-/// that most nodes hold one.
+/// Limit of request ids that a node stores to recognise retries. The forwarding conductor retries a
+/// request within seconds, with the same id, if the owner failed before responding. In the
+/// meantime, as many other requests may have run as can wait for the lock
+/// (`node::core::QUEUE_MAX`). After a while without requests the ids are dropped, so most nodes
+/// store only one.
 pub const REQUESTS_REMEMBERED: usize = 128;
 
 /// Where a recorded power state comes from: who recorded it last, when, and why.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PowerSource {
-    /// What led to it.
+    /// The cause of the state.
     pub cause: PowerCause,
     /// The conductor that saw it.
     pub conductor: ConductorId,
@@ -101,14 +104,14 @@ pub struct PowerSource {
     pub at: WallMs,
 }
 
-/// A login that a BMC refused, as it is told: [`crate::machine::BmcError::Refused`].
+/// The stored form of [`crate::machine::BmcError::Refused`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RefusedLogin {
     /// Address and port.
     pub bmc: Box<str>,
     /// The user name that was tried.
     pub username: Box<str>,
-    /// The protocol's words.
+    /// The protocol's error message.
     pub reason: Box<str>,
 }
 
@@ -141,7 +144,7 @@ impl RefusedLogin {
     }
 }
 
-/// When the troubles of a node began.
+/// When the problems of a node began.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Onsets {
     /// Since when the node has its `fault`.
@@ -152,7 +155,8 @@ pub struct Onsets {
     pub health: Option<WallMs>,
 }
 
-/// One managed machine as every conductor knows it. A new field is one line here; see [`crate::level`].
+/// One managed machine as every conductor knows it. A new field is one line here; see
+/// [`crate::level`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct NodeRecord {
     /// `uuid`
@@ -161,9 +165,9 @@ pub struct NodeRecord {
     pub serial: u64,
     /// Grows with every change of this record.
     pub revision: Revision,
-    /// The tenure under which effects are valid; see [`Epoch`].
+    /// The fencing epoch; see [`Epoch`].
     pub epoch: Epoch,
-    /// Who acted last as owner, and in which life.
+    /// The conductor and session that last acted as owner.
     pub acted: Option<(ConductorId, Incarnation)>,
     /// The running work, which is the lock (`reservation`).
     pub intent: Option<Intent>,
@@ -171,31 +175,35 @@ pub struct NodeRecord {
     pub next_intent: IntentId,
     /// The API requests that were carried out last, the newest last; see [`REQUESTS_REMEMBERED`].
     pub requests: Vec<RequestId>,
-    /// The last command of a former holder, which may still be on its way. Its session is ended before anything else is
-    /// written.
+    /// The last command of a previous lock holder, which may still be in flight. Its BMC session is
+    /// ended before any other write.
     pub unfenced: Option<BmcWrite>,
-    /// An operator's wish that the conductor of this host name owns the node while it is up.
+    /// The host name of the conductor that an operator has pinned the node to. It owns the node
+    /// while it is up.
     pub pin: Option<Box<str>>,
     /// Where `power_state` comes from.
     pub power_source: Option<PowerSource>,
-    /// The BMC refused the login. No conductor tries again for a long while, or until there is a reason to.
+    /// Set if the BMC refused the login. No conductor retries for a long time, unless there is a
+    /// new `login_reason`.
     pub login_refused: Option<Box<RefusedLogin>>,
-    /// The entry of the log with the last reason to try the login: the node was created, its credentials were set, its
-    /// maintenance was ended, a user asked for work after a refusal, or the login worked again.
+    /// The entry of the log with the last reason to try the login: the node was created, its
+    /// credentials were set, its maintenance was ended, a user asked for work after a refusal, or
+    /// the login worked again.
     pub login_reason: LogIndex,
-    /// The entry of the log since which its console has the same tenant; see [`Tenancy`](crate::console::Tenancy).
+    /// The entry of the log since which its console has the same tenant; see
+    /// [`Tenancy`](crate::console::Tenancy).
     #[serde(default, with = "Since::<2>")]
     pub tenant_since: LogIndex,
-    /// When its troubles began; see [`Onsets::of`].
+    /// When its problems began; see [`Onsets::of`].
     #[serde(default, with = "Since::<2>")]
     pub onsets: Option<Box<Onsets>>,
     /// The last critical entry in the event log of its BMC.
     #[serde(default, with = "Since::<2>")]
     pub log_alarm: Option<Box<LogAlarm>>,
-    /// The id of the object that says what its BIOS settings can be.
+    /// The id of the object with its BIOS attribute registry.
     #[serde(default, with = "Since::<2>")]
     pub bios_registry: Option<Uuid>,
-    /// What interrupted work has left to do.
+    /// The clean-up that remains after interrupted work.
     #[serde(default, with = "Since::<3>")]
     pub unfinished: Unfinished,
     /// The rack that an operator has set; see [`Self::rack`].
@@ -240,7 +248,7 @@ pub struct NodeRecord {
     pub service_step: Json,
     /// `traits`, sorted
     pub traits: Vec<Box<str>>,
-    /// Everything that baton only keeps: `description`, `extra` and their like
+    /// The fields that baton only stores, such as `description` and `extra`
     pub kept: Kept,
 
     /// `instance_uuid`
@@ -300,14 +308,14 @@ pub struct NodeRecord {
     pub created_at: WallMs,
     /// `updated_at`
     pub updated_at: Option<WallMs>,
-    /// Stands for a field of the next version.
+    /// Simulates a field of the next version.
     #[cfg(feature = "next-version")]
     #[serde(with = "Since::<NEXT>")]
     pub next_version: bool,
 }
 
 impl NodeRecord {
-    /// The reason that a login at the BMC has now; none, [`LogIndex`] 0, once it was refused.
+    /// Returns `login_reason`, or [`LogIndex`] 0 once the login was refused.
     #[must_use]
     pub const fn reason_to_log_in(&self) -> LogIndex {
         match self.login_refused {
@@ -358,13 +366,13 @@ impl NodeRecord {
         }
     }
 
-    /// Whether power sync looks at the node at all. Ironic forgets child nodes; they are not forgotten here.
+    /// Whether power sync reads the node at all. Unlike in Ironic, child nodes are included.
     #[must_use]
     pub const fn wants_power_sync(&self) -> bool {
         !self.maintenance && !self.provision_state.is_excluded_from_power_sync()
     }
 
-    /// `health`. It is among the kept fields, where every version looks for it.
+    /// Returns `health`. It is stored in `kept`, where all versions read it.
     #[must_use]
     pub fn health(&self) -> Option<Health> {
         Health::from_word(self.kept.get("health")?.trim_matches('"'))

@@ -1,7 +1,8 @@
-//! Machines that share a power supply: a child node (a DPU, a blade) without one of its own cannot be on while its parent
-//! is off. Before a user's request switches it on, its parent is switched on; before the parent is switched off, hard, its
-//! children are. Source: Ironic `conductor/utils.py:node_power_action`. The relatives are asked through
-//! their own owners, each under its own lock. Power sync never switches a relative.
+//! Machines that share a power supply. A child node (a DPU, a blade) without its own supply cannot
+//! be on while its parent is off. Before a user's request switches a child on, its parent is
+//! switched on; before a parent is switched off hard, its children are. Source: Ironic
+//! `conductor/utils.py:node_power_action`. Each relative is switched by its own owner, under its
+//! own lock. Power sync never switches a relative.
 
 use super::edit::Refused;
 use super::power::{PowerRequest, PowerState};
@@ -43,13 +44,14 @@ impl Parent {
         })
     }
 
-    /// Whether the child's power state says anything about the child.
+    /// Whether the parent supplies power, so that the child's power state is meaningful.
     pub(super) const fn gives_power(self) -> bool {
         !self.is_off && !self.in_maintenance
     }
 }
 
-/// A node in maintenance is switched on by a request for itself, never for the sake of a child.
+/// Returns the refusal for a parent in maintenance, which is never switched on for the sake of a
+/// child.
 pub(super) fn parent_in_maintenance(parent: NodeId) -> Refused {
     let text = format!(
         "The parent node {parent} is off and in maintenance. End its maintenance, or switch it on first."
@@ -65,20 +67,21 @@ pub fn dependents(state: &ClusterState, parent: NodeId) -> impl Iterator<Item = 
         .map(|child| child.id)
 }
 
-/// Which machines are switched for another one's sake.
+/// Selects the relatives that are switched together with a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Relatives {
-    /// Those with the same power supply: the parent before a machine is on, the children before it is off.
+    /// Those with the same power supply: the parent before a machine is on, the children before it
+    /// is off.
     SamePower,
-    /// The children, or only these of them: a step of the user.
+    /// All children, or only the listed ones, for a user's step.
     Children(Option<Vec<NodeId>>),
 }
 
 impl Relatives {
-    /// Those of `node`, as far as they exist.
+    /// Returns the selected relatives of `node` that exist.
     ///
     /// # Errors
-    /// A node that was named is not a child.
+    /// A listed node is not a child.
     pub fn find(
         &self,
         state: &ClusterState,
@@ -104,24 +107,24 @@ impl Relatives {
     }
 }
 
-/// How far a relative is that was asked.
+/// The progress of a power request that was sent to a relative.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Standing {
-    /// Under way.
+    /// The request has not finished yet.
     Waiting,
-    /// It is where it was to be.
+    /// The relative has reached the target state.
     There,
-    /// It will not get there; why.
+    /// The request has failed, for this reason.
     Failed(Box<str>),
 }
 
-/// What became of the request `asked` at a relative, as far as its record tells.
+/// Returns the progress of the request `request_id` at a relative, judging by its record.
 #[must_use]
 pub fn standing(relative: &NodeRecord, asked: &RequestId, request: PowerRequest) -> Standing {
     if !relative.requests.contains(asked) || relative.is_locked() && !relative.waits_with_lock() {
         return Standing::Waiting;
     }
-    // A machine that was not restarted is on as well.
+    // A machine whose reboot failed is on too, so the power state alone does not show success.
     let has_failed = request.is_reboot() && relative.last_error.is_some();
     if relative.power_state == Some(request.target()) && !has_failed {
         return Standing::There;

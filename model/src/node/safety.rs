@@ -1,7 +1,7 @@
 //! Rules for the power of a machine that hold for every kind of work.
 //!
-//! The work engine calls [`check_command`] before it sends any command, so new work cannot miss them.
-//! The checks of requests use the same rules, to refuse before the lock is taken.
+//! The work engine calls [`check_command`] before it sends any command, so new work cannot miss
+//! them. The checks of requests use the same rules, to refuse before the lock is taken.
 
 use super::edit::Refused;
 use super::intent::IntentKind;
@@ -39,7 +39,8 @@ pub(super) fn check_command(
     Ok(())
 }
 
-/// The BMC of a machine with `disable_power_off` cannot be reached once the machine is off.
+/// Refuses a power-off with `disable_power_off`: the BMC of such a machine is unreachable once it
+/// is off.
 pub(super) fn check_power_off(node: &NodeRecord, request: impl Display) -> Result<(), Refused> {
     if !node.disable_power_off {
         return Ok(());

@@ -1,7 +1,8 @@
-//! The sensor readings of one machine, in the memory of its conductor, and the round that renews them source by source.
+//! The sensor readings of one machine, cached in its conductor and refreshed in rounds, source by
+//! source.
 //!
-//! A *search* follows everything that the BMC names. The rounds after it read only the sources that had sensors, and continue the
-//! search at those that could not be read.
+//! A *search* follows every source that the BMC lists. Later rounds read only the sources that had
+//! sensors, and continue the search at those that could not be read.
 
 use super::interface::ReadError;
 use crate::env::Mono;
@@ -16,24 +17,25 @@ pub(super) const SENSORS_MAX: usize = 512;
 pub(super) const SOURCES_MAX: usize = 2 * SENSORS_MAX;
 /// Reads whose peaks are kept: a day at Ironic's interval, in 6 KiB.
 pub(super) const HISTORY_MAX: usize = 144;
-/// After so many unanswered calls in a row the fault is with the BMC and not with one source, and the round ends.
+/// After this many failed calls in a row, the BMC is at fault and not one source, so the round
+/// ends.
 const FAILURES_MAX: u8 = 3;
-/// After so many incomplete rounds in a row, what is missing is not expected back.
+/// After this many incomplete rounds in a row, missing sensors are considered gone.
 const INCOMPLETE_MAX: u8 = 3;
 
 /// One read of all sensors.
 #[derive(Clone, Debug, Default)]
 struct Round {
-    /// Until when the result of this search is used.
+    /// When the result of this search expires.
     until: Mono,
     sources: Vec<SensorSource>,
-    /// How many of them, from the first on, an earlier round has searched.
+    /// The number of leading `sources` that an earlier round has searched.
     known: usize,
-    /// How many of them have been asked.
+    /// The number of `sources` that have been read.
     done: usize,
-    /// Those that had sensors.
+    /// The sources that had sensors.
     useful: Vec<SensorSource>,
-    /// Those that could not be read.
+    /// The sources that could not be read.
     failed: Vec<SensorSource>,
     sensors: Vec<Sensor>,
     failures: u8,
@@ -41,7 +43,7 @@ struct Round {
 }
 
 impl Round {
-    /// Whether the source that was asked last has never answered before.
+    /// Whether the source that was read last has never responded before.
     const fn is_search(&self) -> bool {
         self.done > self.known
     }
@@ -65,13 +67,13 @@ impl Round {
     }
 }
 
-/// See the module.
+/// The latest readings, and the state of the round in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Readings {
     report: SensorReport,
-    /// Of the last round, if it brought anything.
+    /// The summary of the last round, if it found any sensors.
     digest: Option<SensorDigest>,
-    /// How rounds begin until the next search.
+    /// The initial state of each round until the next search.
     found: Option<Round>,
     /// Rounds in a row that missed something, or found nothing.
     incomplete: u8,
@@ -79,7 +81,8 @@ pub(super) struct Readings {
 }
 
 impl Readings {
-    /// Begins a round, unless one is under way. If it is a search, the next one is at `search_at`.
+    /// Begins a round, unless one is in progress. If this round is a search, the next search is at
+    /// `search_at`.
     pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
         self.found.take_if(|found| found.until <= now);
         self.round.get_or_insert_with(|| {
@@ -91,13 +94,13 @@ impl Readings {
         });
     }
 
-    /// What to ask next; `None` between rounds.
+    /// Returns the source to read next; `None` between rounds.
     pub(super) fn source(&self) -> Option<&SensorSource> {
         let round = self.round.as_ref()?;
         round.sources.get(round.done)
     }
 
-    /// Takes the answer of [`Self::source`].
+    /// Handles the response for [`Self::source`].
     pub(super) fn hear(&mut self, wall: WallMs, told: Result<SensorPart, ReadError>) {
         let (Some(source), Some(mut round)) = (self.source().cloned(), self.round.take()) else {
             return;
@@ -115,7 +118,8 @@ impl Readings {
             }
             Err(error) => {
                 round.failures += match &error {
-                    // The BMC is there. A Cisco C240 was recorded with `null` for twenty drives in a row.
+                    // The BMC did respond. A recorded Cisco C240 returns `null` for twenty drives
+                    // in a row.
                     ReadError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
                     ReadError::Bmc(BmcError::Silent { .. } | BmcError::Busy { .. }) => 1,
                     _ => FAILURES_MAX,
@@ -164,7 +168,7 @@ impl Readings {
         report.history.push((wall, digest.peaks));
     }
 
-    /// The machine may show other parts now.
+    /// Makes the next round a search, because the machine's parts may have changed.
     pub(super) fn search_again(&mut self) {
         self.found = None;
         if let Some(round) = &mut self.round {
@@ -185,7 +189,8 @@ impl Readings {
         self.digest
     }
 
-    /// The worst health of all sensors. The part that a round has missed may be the one that led to `recorded`.
+    /// Returns the worst health of all sensors. After an incomplete round it is at least
+    /// `recorded`, which a missed sensor may have caused.
     pub(super) fn worst(&self, recorded: Option<Health>) -> Option<Health> {
         let seen = self
             .digest

@@ -1,4 +1,5 @@
-//! What interrupted work has left to do. It is in the record, so it survives a takeover.
+//! The clean-up that remains after interrupted work. It is in the record, so it survives a
+//! takeover.
 
 use super::provision::ProvisionState;
 use serde::{Deserialize, Serialize};
@@ -6,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The feature level that adds [`Unfinished`]. Below it, only networks and volumes are cleaned up.
 pub const LEVEL: u32 = 3;
 
-/// See the module. The default means that nothing is left.
+/// The pending clean-up of a node. The default means that there is none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Unfinished {
     /// The waiting work has released its lock for a request.
@@ -24,7 +25,7 @@ pub struct Unfinished {
     pub late_requests: bool,
 }
 
-/// What becomes of suspended work when the lock is free again.
+/// How suspended work proceeds when the lock is free again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Suspended {
     /// It continues, as soon as the machine is on.
@@ -43,7 +44,8 @@ pub enum PowerCleanup {
 }
 
 impl Unfinished {
-    /// Drops what is obsolete in the state that the node enters. This is a rule of `apply`.
+    /// Clears the items that are obsolete in the state that the node enters. This is a rule of
+    /// `apply`.
     pub(crate) const fn enter(&mut self, state: ProvisionState) {
         self.suspended = None;
         if state.is_working() {

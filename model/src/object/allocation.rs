@@ -1,8 +1,9 @@
-//! Allocations: which node a claim gets.
+//! Allocations: choosing the node for a claim.
 //!
-//! Whoever proposes an allocation looks for nodes that fit and puts them in an order; `apply` takes the first that still
-//! fits and binds it in the same entry. So an allocation is decided the moment it exists, two of them never get one
-//! node, and there is nothing left to be taken over when a conductor dies.
+//! The proposer searches for matching nodes and ranks them; `apply` takes the first that still
+//! matches and binds it in the same entry. An allocation is therefore decided as soon as it exists,
+//! two allocations never get the same node, and nothing has to be taken over when a conductor
+//! fails.
 
 use super::{Kind, Object};
 use crate::command::Refusal;
@@ -16,8 +17,8 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Most nodes proposed for one allocation. Each is lost only to a claim that was applied in the milliseconds between the
-/// search and the entry; with sixteen, a new search is hardly ever needed.
+/// Limit of nodes proposed for one allocation. A node is lost only to another allocation applied in
+/// the milliseconds between search and commit; with sixteen, a new search is hardly ever needed.
 pub const CHOICES_MAX: usize = 16;
 
 /// See [`super::ObjectCommand::Allocate`].
@@ -33,7 +34,7 @@ pub struct Allocate {
     pub failure: Box<str>,
 }
 
-/// What an allocation asks for.
+/// The criteria that a node must meet for an allocation.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Wish {
     /// `resource_class`
@@ -47,7 +48,7 @@ pub struct Wish {
 }
 
 impl Wish {
-    /// The wish in an allocation's body.
+    /// Parses the criteria from an allocation's body.
     #[must_use]
     pub fn of(body: &Map<String, Value>) -> Self {
         let text = |key: &str| body.get(key).and_then(Value::as_str).map(Box::from);
@@ -68,7 +69,7 @@ impl Wish {
         }
     }
 
-    /// Whether the node can be had and is of the wanted class, traits aside.
+    /// Whether the node is free and matches all criteria except traits.
     #[must_use]
     pub fn fits_class(&self, node: &NodeRecord) -> bool {
         node.provision_state == ProvisionState::Available
@@ -112,7 +113,7 @@ pub(crate) fn decide(state: &ClusterState, wish: Allocate, at: WallMs) -> Result
                 .iter()
                 .filter_map(|id| state.node(*id))
                 .find(|node| wanted.fits_class(node) && wanted.fits_traits(node));
-            // Somebody else got all of them: search again.
+            // Other allocations took all of the choices, so the proposer has to search again.
             Ok(first.ok_or(Refusal::Moved {
                 revision: object.revision,
             })?)

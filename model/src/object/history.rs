@@ -14,12 +14,12 @@ use serde_json::{Value, json};
 /// Most rows kept per node; the oldest go first. Ironic keeps 300 in its database.
 pub const ROWS_MAX: usize = 64;
 
-/// Most text kept per node, at every member: a fleet of 100,000 nodes that all have a full history stays near 3 GiB. Rows that end
-/// a deployment take up to 2,000 bytes, the others some 400.
+/// Most text kept per node, at every member: a fleet of 100,000 nodes that all have a full history
+/// stays near 3 GiB. Rows that end a deployment take up to 2,000 bytes, the others some 400.
 pub(crate) const BYTES_MAX: usize = 32 << 10;
 
-/// What a change of a record leaves in its history, if anything: every new error, every automatic maintenance and its end
-/// (Ironic tells nobody of either), and every arrival at the end of work.
+/// Returns the history rows for a change of a record: one for a new error, for the start and the
+/// end of automatic maintenance (Ironic records neither), and for the end of work.
 pub(crate) fn rows(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -58,7 +58,8 @@ pub(crate) fn rows(
     rows
 }
 
-/// What is left when power sync has switched a machine back: nobody asked for that, and somebody will ask who did it.
+/// Returns the row for a correction by power sync, so that operators can see who switched the
+/// machine.
 pub(crate) fn enforced(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -82,7 +83,7 @@ pub(crate) fn enforced(
     Some(row(old, new, host, at, serial, "INFO", &event))
 }
 
-/// What is left when power sync leaves a machine as it is, or a fault keeps it from a start.
+/// Returns the row for a correction that is held, or prevented by a hardware fault.
 pub(crate) fn held(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -103,7 +104,7 @@ pub(crate) fn held(
     Some(row(old, new, host, at, serial, "INFO", &event))
 }
 
-/// What is left when the health of a machine turns bad, changes, or is good again.
+/// Returns the row for a change of health to or from a bad value.
 pub(crate) fn health(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -119,7 +120,7 @@ pub(crate) fn health(
     })
 }
 
-/// What is left of a critical entry in the event log of the BMC.
+/// Returns the row for a critical entry in the event log of the BMC.
 pub(crate) fn log_alarm(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -166,8 +167,8 @@ fn row(
     row
 }
 
-/// What was going on at a node when the log was at this place, in the words of the history: that work has ended since, and is in the
-/// first row from then on, or it goes on.
+/// Returns the `event_type` of the work that a node was doing at log serial `place`. It comes from
+/// the first later history row if that work has ended, and otherwise from the current state.
 pub(crate) fn work_at(state: &ClusterState, node: &NodeRecord, place: u64) -> String {
     let before = (place << SERIAL_BITS).saturating_sub(1);
     let rows = state
@@ -182,10 +183,10 @@ pub(crate) fn work_at(state: &ClusterState, node: &NodeRecord, place: u64) -> St
         .unwrap_or_else(|| event_type(node.provision_state).to_owned())
 }
 
-/// The word for rows that no work has left.
+/// The `event_type` of rows that do not come from work.
 const MONITORING: &str = "monitoring";
 
-/// Ironic's word for what was going on (`event_type` of `node_history_record`).
+/// Returns Ironic's `event_type` of `node_history_record` for a state.
 const fn event_type(state: ProvisionState) -> &'static str {
     match state {
         ProvisionState::Verifying | ProvisionState::Enroll => "verify",

@@ -1,9 +1,9 @@
-//! Objects: everything that clients keep in the API besides nodes, in one shape.
+//! Objects: all API resources other than nodes, in one representation.
 //!
-//! Ports, chassis, allocations, templates and their kin differ in their fields and in a few rules. Fields are the API's
-//! business ([`Object::body`] holds them by name); what makes two of them collide, what they refer to and when they may
-//! change is decided in [`rules`], inside `apply`, where all of the state is seen at one instant. [`request_checks`] refuses more, before a
-//! change is proposed.
+//! Ports, chassis, allocations, templates and the like differ in their fields and in a few rules.
+//! The API interprets the fields ([`Object::body`] holds them by name). [`rules`] checks
+//! uniqueness, references and when an object may change, inside `apply`, which sees a consistent
+//! state. [`request_checks`] has further checks that run before a change is proposed.
 
 pub mod allocation;
 pub mod history;
@@ -28,17 +28,20 @@ use uuid::{Builder, Uuid};
 
 pub use store::Objects;
 
-/// Largest body of one object in bytes: a runbook of a thousand steps fits, and sixty of them fit in one snapshot piece.
+/// Largest body of one object in bytes: a runbook of a thousand steps fits, and sixty of them fit
+/// in one snapshot piece.
 pub const BODY_BYTES_MAX: usize = 256 << 10;
 
-/// Most objects of one kind on one node. The largest machines have some forty network ports; this is six times that.
+/// Most objects of one kind on one node. The largest machines have some forty network ports; this
+/// is six times that.
 pub const PER_NODE_MAX: usize = 256;
 
-/// Bits of a serial that tell the objects of one proposal apart: an inspection makes most, with two rows of history, three
-/// objects of findings and some forty ports. The bits above are the place of the proposal in the log.
+/// The low bits of a serial, which number the objects of one proposal. An inspection creates the
+/// most: two history rows, three objects of findings and about forty ports. The higher bits are the
+/// proposal's position in the log.
 pub(crate) const SERIAL_BITS: u32 = 6;
 
-/// What an object is. Persisted: append variants only.
+/// The type of an object. Persisted: append variants only.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Kind {
     /// A network port of a node.
@@ -57,20 +60,20 @@ pub enum Kind {
     DeployTemplate,
     /// Clean and service steps under a name.
     Runbook,
-    /// What to do with the findings of an inspection.
+    /// A rule that processes the findings of an inspection.
     InspectionRule,
     /// One row of a node's history.
     History,
     /// What an inspection found on a node; its id is the node's.
     Inventory,
-    /// The BIOS settings of a node by their names, as its BMC told them; its id is the node's.
+    /// The BIOS settings of a node by name, as its BMC reported them; its id is the node's.
     Bios,
     /// The firmware components of a node by their names; its id is the node's.
     Firmware,
     /// What the running inspection of a node has stored; its id is the node's.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     Report,
-    /// What BIOS settings can be; all nodes with the same `bios_registry` share it.
+    /// A BIOS attribute registry, shared by all nodes with the same `bios_registry`.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     BiosRegistry,
 }
@@ -127,7 +130,7 @@ impl fmt::Display for Kind {
 /// One object.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Object {
-    /// What it is.
+    /// The type of the object.
     pub kind: Kind,
     /// `uuid`
     pub id: Uuid,
@@ -164,7 +167,7 @@ impl Object {
         }
     }
 
-    /// What no other object of the kind may have too.
+    /// Returns the keys that must be unique within the object's kind.
     #[must_use]
     pub(crate) fn keys(&self) -> Vec<Key> {
         let mut keys: Vec<Key> = self.name.clone().map(Key::Name).into_iter().collect();
@@ -244,9 +247,11 @@ pub(crate) enum Key {
     BootIndex(NodeId, i64),
 }
 
-/// A uuid that every replica makes alike: the node's, mixed with the object's serial, which no other of its kind has.
+/// Derives a deterministic UUID from the node's UUID and the object's serial, which is unique
+/// within its kind.
 pub(crate) fn made_id(node: NodeId, serial: u64) -> Uuid {
-    /// Odd, with bits all over (2^64 divided by the golden ratio), so that neighbours differ everywhere.
+    /// Odd, with bits all over (2^64 divided by the golden ratio), so that neighbours differ
+    /// everywhere.
     const MIX: u128 = 0x9e37_79b9_7f4a_7c15_9e37_79b9_7f4a_7c15;
     let mixed = node.0.as_u128() ^ u128::from(serial).wrapping_mul(MIX);
     Builder::from_random_bytes(mixed.to_be_bytes()).into_uuid()
@@ -261,10 +266,11 @@ pub enum ObjectCommand {
     Replace {
         /// The object as it is to be; its serial and times are kept.
         object: Box<Object>,
-        /// Refuse if it has moved on since the editor read it.
+        /// The revision that the editor read. The command is refused if the object has changed
+        /// since.
         expect: Revision,
     },
-    /// An object goes.
+    /// Deletes an object.
     Delete {
         /// Its kind.
         kind: Kind,
@@ -276,7 +282,7 @@ pub enum ObjectCommand {
 }
 
 impl ObjectCommand {
-    /// A word for logs.
+    /// Returns the name of the command, for logs.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {

@@ -1,18 +1,19 @@
-//! A large map that costs next to nothing to copy.
+//! A large copy-on-write map.
 //!
-//! The state machine copies the whole state for each snapshot while no entry is applied. A node may have dozens of rows of
-//! history, so the objects are by far the most of it. They are kept in parts that copies share until one of them changes
-//! something there: the copy takes pointers, and what the next changes cost more is spread over them.
+//! The state machine copies the whole state for each snapshot, and applies no entries meanwhile. A
+//! node may have dozens of history rows, so objects are by far the largest part of the state. They
+//! are split into parts that copies share until one of them changes a part. A copy thus only clones
+//! pointers, and the rest of the cost is spread over the following changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Enough that a part of seven million entries, what a hundred thousand nodes with full histories have, is copied within some
-/// hundred microseconds.
+/// The number of parts. With seven million entries (100,000 nodes with full histories), one part is
+/// copied within a few hundred microseconds.
 const PARTS: usize = 1024;
 
-/// See the module. Each entry belongs to a uuid, which tells its part.
+/// A map split into shared parts. Each entry belongs to a UUID, which selects its part.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Parts<K, V>(Box<[Arc<BTreeMap<K, V>>]>);
 
@@ -23,7 +24,7 @@ impl<K, V> Default for Parts<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> Parts<K, V> {
-    /// The place of a part: the last bits of a uuid are random, or counted up by those who choose it.
+    /// Returns the index of the part for a UUID, from its low bits, which are random or sequential.
     fn place(of: Uuid) -> usize {
         let (_, low) = of.as_u64_pair();
         usize::try_from(low % PARTS as u64).unwrap_or(0)
@@ -37,7 +38,7 @@ impl<K: Ord + Clone, V: Clone> Parts<K, V> {
         Arc::make_mut(&mut self.0[Self::place(of)])
     }
 
-    /// All values, in the same order at everybody who has the same.
+    /// Returns all values, in an order that is the same for equal maps.
     pub(super) fn values(&self) -> impl Iterator<Item = &V> {
         self.0.iter().flat_map(|part| part.values())
     }

@@ -1,8 +1,9 @@
-//! Rules for what users want to change, checked where their request arrives, before its change is proposed.
+//! Checks of user requests that run in the API, before the change is proposed.
 //!
-//! [`rules`](super::rules) keep the records whole. `apply` has them, so all versions in a cluster have to share them. The rules here
-//! only refuse wishes, with Ironic's statuses and texts, and each version can have its own. Somebody else may change the same
-//! records in the milliseconds until a proposal is applied; nothing breaks by that.
+//! [`rules`](super::rules) keep the records consistent. They are part of `apply`, so all versions
+//! in a cluster must share them. The checks here only refuse requests, with Ironic's statuses and
+//! texts, and may differ between versions. Another request may change the same records in the
+//! milliseconds until the proposal is applied; that does no harm.
 
 use super::rules::{members, text};
 use super::vif::vif_of;
@@ -13,7 +14,7 @@ use crate::node::provision::ProvisionState;
 use crate::state::ClusterState;
 use uuid::Uuid;
 
-/// Whether a user may want this change.
+/// Checks whether a user may request this change.
 ///
 /// # Errors
 /// Ironic's status and text.
@@ -38,7 +39,8 @@ pub fn check_wish(state: &ClusterState, command: &Command) -> Result<(), Refused
     }
 }
 
-/// The project that has a node by an allocation must go on owning it (Ironic `api/controllers/v1/node.py`, `patch`).
+/// Refuses to change the owner of a node whose allocation has an owner (Ironic
+/// `api/controllers/v1/node.py`, `patch`).
 fn check_owner(state: &ClusterState, edit: &EditNode) -> Result<(), Refused> {
     let is_new = |edit: &NodeEdit| matches!(edit, NodeEdit::Owner(Some(_)));
     let node = state.node(edit.node);
@@ -61,7 +63,8 @@ fn check_owner(state: &ClusterState, edit: &EditNode) -> Result<(), Refused> {
     Err(Refused::new(409, text))
 }
 
-/// An instance would lose its network (Ironic `conductor/manager.py`, `destroy_port`).
+/// Refuses a change to a port with a VIF, whose instance would lose its network (Ironic
+/// `conductor/manager.py`, `destroy_port`).
 fn check_unused(state: &ClusterState, port: &Object, change: &str) -> Result<(), Refused> {
     if !matches!(port.kind, Kind::Port | Kind::Portgroup) {
         return Ok(());
@@ -81,7 +84,8 @@ fn check_unused(state: &ClusterState, port: &Object, change: &str) -> Result<(),
     }
 }
 
-/// A port or port group goes to another node (Ironic `conductor/manager.py`, `update_portgroup`).
+/// Checks the move of a port or port group to another node (Ironic `conductor/manager.py`,
+/// `update_portgroup`).
 fn check_move(state: &ClusterState, old: &Object, new: &Object) -> Result<(), Refused> {
     check_unused(state, old, "move")?;
     if old.kind != Kind::Portgroup {
@@ -118,8 +122,8 @@ fn check_move(state: &ClusterState, old: &Object, new: &Object) -> Result<(), Re
     Err(Refused::new(409, text))
 }
 
-/// The first port of a group is on the physical network of the group; `apply` compares the others with it (Ironic
-/// `conductor/utils.py`, `validate_port_physnet`).
+/// Checks that the first port of a group is on the group's physical network; `apply` compares later
+/// ports with that port (Ironic `conductor/utils.py`, `validate_port_physnet`).
 fn check_network(state: &ClusterState, old: Option<&Object>, new: &Object) -> Result<(), Refused> {
     const NETWORK: &str = "physical_network";
     if new.kind != Kind::Port {

@@ -1,4 +1,5 @@
-//! What objects may be and when they may change, with Ironic's statuses and texts.
+//! The rules of `apply` for creating, changing and deleting objects, with Ironic's statuses and
+//! texts.
 
 use super::{BODY_BYTES_MAX, Key, Kind, Object, PER_NODE_MAX};
 use crate::command::Refusal;
@@ -84,7 +85,7 @@ pub(crate) fn check_replace(
     Ok(())
 }
 
-/// Whether an object may go.
+/// Checks whether an object may be deleted.
 pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), Refusal> {
     if object.kind == Kind::Chassis {
         let used = state
@@ -151,7 +152,8 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
     check_lock(state, node)
 }
 
-/// Whether an allocation may let go of its node (Ironic `api/controllers/v1/allocation.py`, `delete`).
+/// Checks whether an allocation may release its node (Ironic `api/controllers/v1/allocation.py`,
+/// `delete`).
 pub(crate) fn check_release(node: &NodeRecord, allocation: Uuid) -> Result<(), Refusal> {
     let settled = node.target_provision_state.is_none()
         || node.provision_state.allows_edit_in_transition()
@@ -239,7 +241,7 @@ pub(crate) fn check_lock(state: &ClusterState, node: &NodeRecord) -> Result<(), 
     }
 }
 
-/// A machine that is on may use its volumes.
+/// Requires the machine to be off, because a running machine may be using its volumes.
 fn check_off(node: &NodeRecord, kind: Kind, change: &str) -> Result<(), Refusal> {
     if node.power_state == Some(PowerState::Off) {
         return Ok(());
@@ -314,7 +316,7 @@ pub(super) fn members(
         .filter(move |(_, body)| text(body, "portgroup_uuid") == Some(&group))
 }
 
-/// The group of a port exists, is on the same node and agrees about the physical network.
+/// Checks that the group of a port exists, is on the same node and has the same physical network.
 fn check_group_of(state: &ClusterState, port: &Object) -> Result<(), Refusal> {
     let body = port.body.to_map();
     let Some(wanted) = text(&body, "portgroup_uuid") else {

@@ -4,7 +4,8 @@ use super::Object;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 
-/// Whether a node may have the work of a runbook: it has the runbook's name, or one of its traits, among its own traits.
+/// Whether a runbook may run on a node: the node's traits contain the runbook's name or one of its
+/// traits.
 #[must_use]
 pub fn suits(runbook: &Object, node: &NodeRecord) -> bool {
     let body = runbook.body.to_map();

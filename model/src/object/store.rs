@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// All objects. Everything but `all` is derived from it.
+/// All objects. The other fields are indexes derived from `all`.
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub struct Objects {
     all: Parts<(Kind, Uuid), Arc<Object>>,
-    /// Without history, which is listed by node only and would be most of it.
+    /// Excludes history rows, which are only listed by node and would dominate this index.
     by_serial: BTreeMap<(Kind, u64), Uuid>,
     by_key: BTreeMap<(Kind, super::Key), Uuid>,
     by_node: Parts<(NodeId, Kind, u64), Uuid>,
@@ -38,8 +38,8 @@ impl Objects {
         self.holder(kind, &super::Key::Address(address.into()))
     }
 
-    /// The ports that name the same switch port as this one, itself included. Any `switch_id` can be
-    /// a placeholder, so ports with different `switch_info` are at different switches.
+    /// The ports that name the same switch port as this one, itself included. Any `switch_id` can
+    /// be a placeholder, so ports with different `switch_info` are at different switches.
     pub(crate) fn with_same_cable(&self, port: &Object) -> impl Iterator<Item = &Arc<Object>> {
         let range = |cable: Box<str>| (cable.clone(), Uuid::nil())..=(cable, Uuid::max());
         let found = port.cable().map(|cable| self.by_cable.range(range(cable)));
@@ -99,7 +99,7 @@ impl Objects {
             .collect()
     }
 
-    /// Who holds a key.
+    /// Returns the object that has this unique key.
     pub(crate) fn holder(&self, kind: Kind, key: &super::Key) -> Option<&Arc<Object>> {
         let id = self.by_key.get(&(kind, key.clone()))?;
         self.get(kind, *id)
@@ -107,7 +107,8 @@ impl Objects {
 
     pub(crate) fn put(&mut self, object: Arc<Object>) {
         let kind = object.kind;
-        // Most are new, and one look-up tells.
+        // Most objects are new, so a single insert both stores the object and finds a previous
+        // version.
         let part = self.all.part_mut(object.id);
         if let Some(old) = part.insert((kind, object.id), Arc::clone(&object)) {
             self.unlist(&old);

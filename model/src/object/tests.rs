@@ -364,7 +364,7 @@ fn history_keeps_errors_and_ends_within_its_bound() {
     assert_eq!(newest["conductor"], "one");
 }
 
-/// Older versions keep them, so it begins with the second level.
+/// Older versions keep the VIFs, so they are removed from feature level 2.
 #[test]
 fn an_instance_that_goes_takes_its_vifs_along() {
     let mut world = World::new();

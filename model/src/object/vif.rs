@@ -1,5 +1,5 @@
-//! The virtual interfaces (VIFs) of an instance. The port or port group that one uses keeps its id in `internal_info`, as in Ironic
-//! (`drivers/modules/network/common.py`).
+//! The virtual interfaces (VIFs) of an instance. The port or port group that one uses keeps its id
+//! in `internal_info`, as in Ironic (`drivers/modules/network/common.py`).
 
 use super::{Kind, Object};
 use crate::ids::NodeId;
@@ -39,7 +39,7 @@ pub fn with_vif(port: &Object, vif: Option<&str>) -> Object {
     }
 }
 
-/// What VIFs of a node can use: its ports, then its port groups.
+/// Returns the objects that a VIF of this node can attach to: its ports, then its port groups.
 pub fn places(state: &ClusterState, node: NodeId) -> impl Iterator<Item = &Arc<Object>> {
     let objects = state.objects();
     let ports = objects.of_node(node, Kind::Port, None);

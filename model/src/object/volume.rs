@@ -1,4 +1,5 @@
-//! The volumes of a node: what its volume connectors and volume targets say, and whether it can boot by them.
+//! Reads the volume connectors and volume targets of a node, and checks whether it can boot from a
+//! volume.
 
 use super::Kind;
 use crate::authority::authors;
@@ -24,7 +25,7 @@ const NAME_BYTES_MAX: usize = 223;
 pub struct Target {
     /// `volume_id`
     pub volume: Box<str>,
-    /// Who has named the volume.
+    /// The tenant on whose behalf the volume is used.
     pub tenant: Tenant,
     /// `boot_index`
     pub index: u64,
@@ -58,7 +59,8 @@ pub fn targets(state: &ClusterState, node: &NodeRecord) -> Vec<Target> {
     all
 }
 
-/// The volume connectors of a node, as Cinder's drivers read them (Ironic `storage/cinder.py`, `_generate_connector`).
+/// The volume connectors of a node, as Cinder's drivers read them (Ironic `storage/cinder.py`,
+/// `_generate_connector`).
 #[must_use]
 pub fn connector(state: &ClusterState, node: NodeId) -> Map<String, Value> {
     let mut all = Map::new();
@@ -81,8 +83,9 @@ pub fn connector(state: &ClusterState, node: NodeId) -> Map<String, Value> {
     all
 }
 
-/// The volume connectors that go with this change of a node: those of projects that are neither its owner nor its lessee any
-/// more. The next tenant's volumes would be exported to them. An instance keeps them until it is undeployed.
+/// Returns the volume connectors that this change of a node deletes: those of projects that are no
+/// longer its owner or lessee. The next tenant's volumes would otherwise be exported to them. An
+/// instance keeps them until it is undeployed.
 pub(crate) fn former_connectors(state: &ClusterState, new: &NodeRecord) -> Vec<Uuid> {
     let is_vacant = |node: &NodeRecord| node.provision_state.is_vacant();
     let was_vacant = state.node(new.id).is_some_and(|old| is_vacant(old));
@@ -94,10 +97,10 @@ pub(crate) fn former_connectors(state: &ClusterState, new: &NodeRecord) -> Vec<U
     former.map(|connector| connector.id).collect()
 }
 
-/// Whether the volumes of a node are all that its deployment needs.
+/// Checks that a node which boots from a volume has everything that it needs.
 ///
 /// # Errors
-/// What is missing, for its user.
+/// A message for the user about what is missing.
 pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Result<(), String> {
     if !node.interfaces.has_volumes() {
         return Ok(());
@@ -133,17 +136,19 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
     Err(format!("Node {id} cannot boot from its volume: {why}."))
 }
 
-/// How a volume is reached.
+/// The iSCSI connection data of a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Iscsi {
-    /// Each way to it, as a root path of RFC 4173: one word, without anything that a script would act on.
+    /// Each path to the volume, as a root path of RFC 4173. It has no spaces or characters that a
+    /// script would interpret.
     pub paths: Vec<String>,
     /// User and password of CHAP.
     pub login: Option<Secret<(String, String)>>,
 }
 
 impl Iscsi {
-    /// From the `properties` of a target, with the keys of Cinder: `target_portal`, `target_iqn` and `target_lun`, or lists of them.
+    /// From the `properties` of a target, with the keys of Cinder: `target_portal`, `target_iqn`
+    /// and `target_lun`, or lists of them.
     ///
     /// # Errors
     /// Which key is missing or wrong.

@@ -1,4 +1,5 @@
-//! The sender's core: events, answers and time in; requests and proposals out.
+//! The sender's state machine: takes events, responses and time, and returns requests and
+//! proposals.
 
 use super::stage::{Pending, Stage, Stages};
 use super::{NAMED_MAX, OutboxSettings, OutboxStats, Part, Seen, Told};
@@ -10,33 +11,37 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// How often an event is sent that the service does not know the server of (404) or has on no host (422). Both pass while a
-/// server is being built or moved: five tries are 15 s.
+/// Attempts for an event whose server Nova does not find (404) or has on no host (422). Both are
+/// temporary while a server is being built or moved; five attempts take 15 s.
 const UNKNOWN_TRIES_MAX: u32 = 5;
-/// Strikes after which an event that fails whole requests (404, 500) is given up: more than 15 minutes of tries at the
-/// longest pause, with successes of others between each two.
+/// Strikes after which an event that fails whole requests (404, 500) is given up. That is more than
+/// 15 minutes of attempts at the longest backoff, each preceded by a success of other events.
 const STRIKES_MAX: u32 = 20;
-/// Read-backs that tell nothing (a task is running, no answer) before the 200 has to do: 20 minutes at the longest pause.
+/// Inconclusive read-backs (a task is running, or no response) after which the 200 is trusted: 20
+/// minutes at the longest backoff.
 const VAIN_CHECKS_MAX: u32 = 20;
-/// Servers of one read-back. Each is a GET of its own.
+/// Limit of servers per read-back. Each needs its own GET request.
 const CHECK_MAX: usize = 20;
-/// Longest `Retry-After` that is obeyed, so that a wrong one does not silence a conductor for good.
+/// Longest `Retry-After` that is obeyed, so that a wrong value cannot block a conductor's events
+/// for ever.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
-/// The place in the log of no event.
+/// The `seq` that stands for no event.
 const NO_EVENT: u64 = 0;
-/// How soon a withheld batch is looked at again; the log tells by then whose it is.
+/// The delay before a withheld batch is checked again. By then the log shows which conductor has to
+/// send it.
 const WITHHELD_PAUSE: Duration = Duration::from_millis(250);
 
 /// One request to the compute service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// Names the request in [`Outbox::answered`].
+    /// Identifies the request in [`Outbox::answered`].
     pub id: u64,
-    /// What to tell.
+    /// The events to send.
     pub events: Vec<PowerUpdate>,
 }
 
-/// One read-back; answer it with [`Outbox::checked`].
+/// A request to read the power states of servers back from Nova. Pass the result to
+/// [`Outbox::checked`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadBack {
     /// The servers.
@@ -51,8 +56,9 @@ struct Request {
     suspect: bool,
 }
 
-/// States that the service may yet hear of from requests whose answers were lost. A different state of such an instance
-/// waits, or it could be overtaken by the older one. Bounded by the events of failed requests within the wait.
+/// The states in requests whose responses were lost, and which Nova may still process. A different
+/// state of such an instance has to wait, or the older one could overtake it. The size is bounded
+/// by the events of requests that failed within the waiting time.
 #[derive(Clone, Debug, Default)]
 struct Doubts {
     until: BTreeMap<Uuid, (PowerState, Mono)>,
@@ -65,7 +71,7 @@ impl Doubts {
         self.order.push_back((until, update.instance));
     }
 
-    /// Until when `update` has to wait.
+    /// Returns the time until which `update` has to wait.
     fn hold(&self, update: PowerUpdate) -> Mono {
         match self.until.get(&update.instance) {
             Some((state, until)) if *state != update.state => *until,
@@ -89,7 +95,7 @@ impl Doubts {
     }
 }
 
-/// The events of the nodes owned here, and what is under way about them.
+/// The events of the nodes that this conductor owns, and the requests in flight for them.
 #[derive(Clone, Debug)]
 pub struct Outbox {
     settings: OutboxSettings,
@@ -98,10 +104,10 @@ pub struct Outbox {
     requests: BTreeMap<u64, Request>,
     doubts: Doubts,
     checking: Option<Vec<(Uuid, u64)>>,
-    /// Claims that were asked for, and when last: what the log names ours because of them has to wait for the former sender's
-    /// request. Older ones than that wait have come to nothing.
+    /// When a claim was last proposed for each instance. A claimed event has to wait for the
+    /// previous sender's request. A claim older than that waiting time has failed.
     claimed: BTreeMap<Uuid, Mono>,
-    /// Events that another conductor may be the sender of already, since we have proposed so.
+    /// Events whose release was proposed, so that another conductor may already be their sender.
     releasing: BTreeSet<(Uuid, u64)>,
     next_id: u64,
     batch_cap: usize,
@@ -113,7 +119,7 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// An empty one.
+    /// Creates an empty outbox.
     #[must_use]
     pub fn new(settings: OutboxSettings) -> Self {
         let mut outbox = Self {
@@ -137,7 +143,7 @@ impl Outbox {
         outbox
     }
 
-    /// Takes over new settings, from a reload.
+    /// Applies new settings after a reload.
     pub fn configure(&mut self, settings: OutboxSettings) {
         self.settings = OutboxSettings {
             batch_max: settings.batch_max.clamp(1, NAMED_MAX),
@@ -147,9 +153,9 @@ impl Outbox {
         self.batch_cap = self.settings.batch_max;
     }
 
-    // --- What the log says ------------------------------------------------------------------------
+    // --- Changes of the replicated state ---
 
-    /// The event of `instance` as the log has it now; `None` if none is waiting.
+    /// Updates the event of `instance` from the replicated state; `None` if no event is waiting.
     pub fn update(&mut self, now: Mono, instance: Uuid, seen: Option<Seen<'_>>) {
         let known = self.stages.get(instance).copied();
         let Some(Seen { event, part }) = seen else {
@@ -159,7 +165,7 @@ impl Outbox {
                     seq: NO_EVENT,
                     ..known
                 };
-                // A newer event has to wait for the end of what is under way.
+                // A newer event has to wait until the request in flight has ended.
                 self.stages.put(if known.is_busy() {
                     settled
                 } else {
@@ -188,7 +194,8 @@ impl Outbox {
             stage: Stage::Ready,
         };
         let mine = matches!(part, Part::Send | Part::HandOver);
-        // What its former sender handed over is free; what was claimed may be on its way still.
+        // An event that the previous sender released can be sent at once; a claimed one may still
+        // be in flight.
         let wait = self.settings.handover_wait;
         let claim = match self.claimed.get(&instance) {
             Some(asked) if mine && now.since(*asked) < wait => now + wait,
@@ -227,7 +234,7 @@ impl Outbox {
         self.stages.put(if keeps {
             next
         } else if leaves && part == Part::Send {
-            // It came back while the log may be making it somebody else's.
+            // The node is ours again, but the proposed release may still be applied.
             Pending {
                 stage: Stage::Leaving,
                 ..next
@@ -237,12 +244,12 @@ impl Outbox {
         });
     }
 
-    /// The instances that are known here, for a look at everything.
+    /// Returns all tracked instances, for a full resynchronisation.
     pub fn known(&self) -> impl Iterator<Item = Uuid> {
         self.stages.all().map(|pending| pending.update.instance)
     }
 
-    /// Events that the log is to call this life's own, before they may be sent.
+    /// Returns the instances whose events this session has to claim before sending them.
     #[must_use]
     pub fn claims(&mut self, now: Mono) -> Vec<Uuid> {
         let late = self.stages.awaited.iter();
@@ -255,8 +262,9 @@ impl Outbox {
         claims
     }
 
-    /// Events that another conductor is to send from now on: nothing about them is under way here, and no request whose
-    /// answer was lost may still arrive. Propose them, as often as it takes until [`Outbox::released`].
+    /// Returns the events to hand over to another conductor: those with no request in flight, and
+    /// none with a lost response that may still arrive. Retry the proposal until
+    /// [`Outbox::released`].
     #[must_use]
     pub fn releases(&mut self, now: Mono) -> Vec<(Uuid, u64)> {
         self.doubts.prune(now);
@@ -273,12 +281,13 @@ impl Outbox {
         releases
     }
 
-    /// A release was applied; the log tells whose its events are now. Show all that are known again.
+    /// Call this after a release was applied, then call `update` for all tracked instances.
     pub fn released(&mut self) {
         self.releasing.clear();
     }
 
-    /// Whether nothing is under way and the log knows all that happened, so that this sender may end without a trace.
+    /// Whether nothing is in flight and all outcomes are committed, so that this sender can stop
+    /// without losing anything.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.requests.is_empty()
@@ -287,7 +296,7 @@ impl Outbox {
             && self.stages.finished.is_empty()
     }
 
-    /// Events that are done with: propose them, as often as it takes until [`Outbox::update`] takes them away.
+    /// Returns the finished events. Retry their proposal until [`Outbox::update`] removes them.
     #[must_use]
     pub fn done(&self) -> Vec<EventDone> {
         let finished = self.stages.finished.iter().take(NAMED_MAX);
@@ -306,9 +315,10 @@ impl Outbox {
         finished.filter_map(done).collect()
     }
 
-    // --- Requests ---------------------------------------------------------------------------------
+    // ---
+    // Requests ---------------------------------------------------------------------------------
 
-    /// The next request, if one is due. Answer it with [`Outbox::answered`].
+    /// Returns the next request, if one is due. Pass its result to [`Outbox::answered`].
     pub fn next_batch(&mut self, now: Mono) -> Option<Batch> {
         self.promote(now);
         self.doubts.prune(now);
@@ -341,7 +351,8 @@ impl Outbox {
         Some(self.send(now, &batch, false))
     }
 
-    /// Requests that may be under way at once; after a failure one, which tells whether the service is back.
+    /// Returns the limit of concurrent requests. After a failure it is one, a probe of whether Nova
+    /// is back.
     const fn lanes(&self) -> usize {
         if self.failures > 0 {
             1
@@ -354,7 +365,7 @@ impl Outbox {
         self.requests.values().any(|request| request.suspect)
     }
 
-    /// Those whose time has come.
+    /// Makes delayed events ready whose time has come.
     fn promote(&mut self, now: Mono) {
         while let Some((at, instance)) = self.stages.later.first().copied()
             && at <= now
@@ -399,7 +410,7 @@ impl Outbox {
         }
     }
 
-    /// The request ended. `spread` is a random number for the jitter.
+    /// Handles the result of a request. `jitter` is a random number for the backoff.
     pub fn answered(
         &mut self,
         now: Mono,
@@ -461,7 +472,8 @@ impl Outbox {
         }
     }
 
-    /// The service may have these events without our knowing, and may be working on them still.
+    /// Marks the events of a request as in doubt: Nova may have received them, and may still be
+    /// processing them.
     fn doubt(&mut self, now: Mono, request: &Request) {
         for update in &request.events {
             self.doubts.add(*update, now + self.settings.handover_wait);
@@ -479,7 +491,7 @@ impl Outbox {
         *self.stats.results.entry(label.into()).or_default() += events as u64;
     }
 
-    /// The service as a whole is in trouble: nothing is sent for a while, then one request.
+    /// Handles a failure of Nova as a whole: backs off, and then allows a single request.
     fn fail(
         &mut self,
         now: Mono,
@@ -490,7 +502,7 @@ impl Outbox {
     ) {
         self.stats.failed += request.sent.len() as u64;
         self.stats.last_error = Some(error);
-        // Requests that were under way when the first one failed say nothing new.
+        // Requests that were already in flight at the first failure do not increase the backoff.
         if self.failures == 0 || request.begun >= self.failed_at {
             let pause = self.pause(self.failures, spread);
             self.failures = self.failures.saturating_add(1);
@@ -515,8 +527,8 @@ impl Outbox {
         }
     }
 
-    /// A request failed as a whole, perhaps for one of its events: each half goes by itself, to the last one. An event
-    /// that fails alone is given up only if others succeed meanwhile.
+    /// Bisects a request that failed as a whole, perhaps because of one event, down to single
+    /// events. An event that fails alone is given up only if others succeed meanwhile.
     fn split(&mut self, now: Mono, code: u16, request: Request, spread: u64) {
         let size = request.sent.len();
         if code == 413 && size > 1 {
@@ -583,7 +595,7 @@ impl Outbox {
         self.stages.put(pending.or_leave(now));
     }
 
-    /// What the service said to one event.
+    /// Handles Nova's result code for one event.
     fn settle(&mut self, now: Mono, instance: Uuid, seq: u64, result: ItemResult, spread: u64) {
         let ItemResult(code) = result;
         let is_taken = (200..300).contains(&code);
@@ -622,9 +634,11 @@ impl Outbox {
         self.stages.put(pending.or_leave(now));
     }
 
-    // --- Read-back --------------------------------------------------------------------------------
+    // ---
+    // Read-back --------------------------------------------------------------------------------
 
-    /// The next read-back, if one is due; one at a time. Answer it with [`Outbox::checked`].
+    /// Returns the next read-back, if one is due and none is running. Pass its result to
+    /// [`Outbox::checked`].
     pub fn next_check(&mut self, now: Mono) -> Option<ReadBack> {
         if self.checking.is_some() || now < self.pause_until {
             return None;
@@ -648,7 +662,7 @@ impl Outbox {
         Some(ReadBack { servers })
     }
 
-    /// The read-back ended.
+    /// Handles the result of a read-back.
     pub fn checked(
         &mut self,
         now: Mono,
@@ -716,9 +730,10 @@ impl Outbox {
         }
     }
 
-    // --- Time and statistics ----------------------------------------------------------------------
+    // --- Time and
+    // statistics ----------------------------------------------------------------------
 
-    /// Half to all of a pause that doubles with each failure.
+    /// Returns the exponential backoff, with jitter between half and all of it.
     fn pause(&self, failures: u32, spread: u64) -> Duration {
         let doubled = self
             .settings
@@ -729,7 +744,8 @@ impl Outbox {
         Duration::from_millis(half + spread % half.max(1))
     }
 
-    /// When to look again though nothing happens; `None` if only the log or an answer brings something new.
+    /// Returns when the next timer is due; `None` if only a log entry or a response can cause
+    /// progress.
     #[must_use]
     pub fn wake_at(&self, now: Mono) -> Option<Mono> {
         let ripe = self.stages.ready.first().map(|(_, first)| {
@@ -742,14 +758,14 @@ impl Outbox {
         let later = self.stages.later.first().map(|(at, _)| *at);
         let checks = self.stages.checks.first().map(|(at, _)| *at);
         let sends = [ripe, suspects, later].into_iter().flatten().min();
-        // With every lane taken, the next answer wakes.
+        // At the limit of concurrent requests, the next response triggers the wake-up.
         let sends = sends.filter(|_| self.requests.len() < self.lanes());
         let next = [sends, checks.filter(|_| self.checking.is_none())];
         let next = next.into_iter().flatten().min()?;
         Some(next.max(self.pause_until))
     }
 
-    /// What to show.
+    /// Returns the statistics for operators.
     #[must_use]
     pub fn stats(&self, now: Mono) -> OutboxStats {
         let oldest = self.stages.all().map(|pending| pending.known_since).min();

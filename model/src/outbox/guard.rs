@@ -1,10 +1,11 @@
-//! The race guard: what the compute service may not undo before it has heard of it.
+//! The race guard, which keeps Nova from undoing a power change that it has not been notified of.
 //!
-//! The compute service compares its records with the machines' now and then and forces its own view. If that happens
-//! between a power change and the moment it hears of the change, it would undo the change. So it is shown the former state
-//! until then ([`believed`]). Every conductor also notes when it applied an untold change and refuses a contradicting wish of
-//! the compute service for a bounded time. The clock is the conductor's own: the bound begins when the change was applied here.
-//! Changes that the compute service expects do not count ([`is_expected`]): a user may stop his server as soon as it is deployed.
+//! Nova periodically compares its records with the machines and enforces its own state. Between a
+//! power change and its event, that would undo the change, so Nova is shown the previous state
+//! until then ([`believed`]). Every conductor also records when it applied an undelivered change,
+//! and refuses Nova's contradicting requests for a bounded time, measured on its own clock from
+//! that moment. Changes that Nova expects do not count ([`is_expected`]): a user may stop a server
+//! as soon as it is deployed.
 
 use crate::env::Mono;
 use crate::node::power::{PowerCause, PowerRequest, PowerState};
@@ -15,12 +16,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// How long after the acknowledgement a contradiction still counts: the service hands an event to another of its
-/// processes, which takes a moment to record it.
+/// How long after the acknowledgement a contradiction still counts: Nova hands the event to another
+/// of its processes, which takes a moment to record it.
 pub const SETTLING: Duration = Duration::from_secs(5);
 
-/// Whether the compute service has asked for the work that made this change: it deploys, rescues and removes instances itself, and
-/// knows what that does to the machine. Operators ask for service steps.
+/// Whether Nova requested the work that made this change. Nova deploys, rescues and removes
+/// instances itself, and expects the resulting power changes. Service steps are requested by
+/// operators.
 #[must_use]
 pub fn is_expected(state: &ClusterState, event: &OutboxEvent) -> bool {
     event.cause == PowerCause::Step
@@ -30,9 +32,10 @@ pub fn is_expected(state: &ClusterState, event: &OutboxEvent) -> bool {
         })
 }
 
-/// The power state in which the compute service has to see the machine until it hears of `event`. If it saw the change first, it
-/// would note the new state, undo the change, and ignore the event as no news (`compute/manager.py`, `_sync_instance_power_state`
-/// and `_is_state_valid_for_power_update_event`).
+/// Returns the power state to show to Nova until it receives `event`. If Nova saw the change first,
+/// it would record the new state, undo the change, and ignore the event as redundant
+/// (`compute/manager.py`, `_sync_instance_power_state` and
+/// `_is_state_valid_for_power_update_event`).
 #[must_use]
 pub fn believed(state: &ClusterState, event: &OutboxEvent) -> Option<PowerState> {
     let is_news =
@@ -40,12 +43,12 @@ pub fn believed(state: &ClusterState, event: &OutboxEvent) -> Option<PowerState>
     event.before.filter(|_| is_news)
 }
 
-/// A wish that contradicts a change of which the compute service has not heard.
+/// A power change that Nova has not processed yet, and that its request contradicts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Contradiction {
     /// The state that the machine went to.
     pub state: PowerState,
-    /// Why it did.
+    /// The cause of the change.
     pub cause: PowerCause,
     /// How long ago this conductor learned of it.
     pub age: Duration,
@@ -60,16 +63,16 @@ struct Noted {
     acknowledged: Option<Mono>,
 }
 
-/// The changes that count now. One entry for each untold event, and for [`SETTLING`] after.
+/// Tracks each undelivered power event, until [`SETTLING`] after its acknowledgement.
 #[derive(Clone, Debug, Default)]
 pub struct RaceGuard {
     noted: BTreeMap<Uuid, Noted>,
-    // Acknowledged ones by when, so that pruning looks at those only that are over.
+    // The acknowledged changes by time, so that pruning visits only the expired ones.
     acknowledged: BTreeMap<(Mono, Uuid), u64>,
 }
 
 impl RaceGuard {
-    /// The record of this instance is now `event`.
+    /// Updates the guard with the current event of this instance.
     pub fn update(&mut self, now: Mono, instance: Uuid, event: Option<&OutboxEvent>) {
         self.prune(now);
         match event.filter(|event| event.is_waiting()) {
@@ -117,13 +120,14 @@ impl RaceGuard {
         }
     }
 
-    /// Forgets everything: the whole state was replaced.
+    /// Clears the guard after the whole state was replaced.
     pub fn reset(&mut self) {
         *self = Self::default();
     }
 
-    /// Whether `wish`, of the compute service, contradicts a change of the last `window` that it has not heard of. What it
-    /// asked for itself it may undo. `event` is the record as it is now, which may be newer than what was noted.
+    /// Returns the change within the last `window` that Nova's `request` contradicts and that Nova
+    /// has not processed. Nova may undo changes that it requested itself. `event` is the current
+    /// record, which may be newer than the tracked change.
     #[must_use]
     pub fn contradiction(
         &self,

@@ -1,7 +1,8 @@
-//! What the log keeps of compute events: for each instance the newest one, and what became of it.
+//! The replicated records of power events: the newest event of each instance, and its outcome.
 //!
-//! There is one record for each instance, so the outbox, the dead letters and "last told compute" together are bounded by
-//! the number of instances. A record goes when its instance leaves the node, once nothing of it is left to be sent.
+//! There is one record per instance, so waiting events, dead letters and delivered events together
+//! are bounded by the number of instances. A record is deleted when its instance has left the node
+//! and nothing remains to be sent.
 
 use crate::command::Session;
 use crate::ids::{NodeId, WallMs};
@@ -11,74 +12,77 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
 
-/// Most events that wait at once: two for each machine of the largest fleet (100,000). One that finds no room is kept as
-/// a dead letter of its instance, so nothing grows without bound and nothing is silent.
+/// Limit of waiting events: two for each machine of the largest fleet (100,000). A further event
+/// becomes a dead letter of its instance, so memory is bounded and no event is lost silently.
 pub const WAITING_MAX: usize = 200_000;
 
-/// Events named by one command: 32 bytes each keep the entry far below the 64 KiB that the store takes.
+/// Limit of events in one command: at 32 bytes each, the entry stays far below the store's limit of
+/// 64 KiB.
 pub const NAMED_MAX: usize = 1000;
 
-/// The newest power change of an instance, and what became of telling the compute service.
+/// The newest power change of an instance, and the status of its delivery to Nova.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OutboxEvent {
-    /// The change's place in the log; grows, so that a late acknowledgement never ends a newer event.
+    /// The log serial of the change. It increases, so a late acknowledgement never ends a newer
+    /// event.
     pub seq: u64,
     /// The machine.
     pub node: NodeId,
     /// The instance on it.
     pub instance: Uuid,
-    /// The state to tell: on or off.
+    /// The state to report: on or off.
     pub state: PowerState,
     /// Why it changed.
     pub cause: PowerCause,
     /// When it changed, by the owner's wall clock.
     pub at: WallMs,
-    /// The life of a conductor that may have a request about this instance on its way. Another one has to claim the event
-    /// first and to wait until such a request is over.
+    /// The session that may have a request for this instance in flight. Another session has to
+    /// claim the event first, and wait until such a request has ended.
     pub sender: Session,
-    /// What became of it.
+    /// The delivery status.
     pub status: EventStatus,
-    /// A request of `sender` about the instance may still be on its way, although it is known what became of this event.
+    /// Whether a request of `sender` for the instance may still be in flight, although the outcome
+    /// of this event is known.
     pub in_doubt: bool,
-    /// What the compute service took the machine for before the change.
+    /// The state that Nova had recorded before the change.
     #[serde(with = "Since::<2>")]
     pub before: Option<PowerState>,
 }
 
-/// What became of an event.
+/// The delivery status of a power event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum EventStatus {
-    /// To be told.
+    /// Not delivered yet.
     Waiting,
-    /// The compute service was told.
+    /// Delivered to Nova.
     Told {
-        /// When the log heard of it.
+        /// When the delivery was recorded in the log.
         at: WallMs,
-        /// How sure it is.
+        /// Whether a read-back confirmed the delivery.
         how: Told,
     },
-    /// A dead letter: the compute service will never take it. An operator sends it again or drops it.
+    /// A dead letter: Nova will never accept the event. An operator resends or drops it.
     Dead {
         /// When it was given up.
         at: WallMs,
-        /// Why.
+        /// The reason why it was given up.
         why: DeadReason,
     },
 }
 
-/// How sure it is that the compute service knows.
+/// How certain it is that Nova has recorded a delivered event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Told {
-    /// It took the event; nobody asked further.
+    /// Nova accepted the event, and no read-back checked it.
     Accepted,
-    /// It took the event, and its record of the server agreed afterwards.
+    /// Nova accepted the event, and its record of the server matched afterwards.
     Confirmed,
-    /// It took the event each time, and its record of the server still differed at the end.
+    /// Nova accepted the event each time, but its record of the server still differed at the end.
     Unconfirmed,
 }
 
 impl Told {
-    /// A word for operators.
+    /// Returns a description for operators.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -92,7 +96,7 @@ impl Told {
 /// Why an event became a dead letter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum DeadReason {
-    /// The compute service's code for it, to the end.
+    /// Nova's status code for the last attempt.
     Code(u16),
     /// [`WAITING_MAX`] others were waiting.
     NoRoom,
@@ -113,7 +117,7 @@ impl fmt::Display for DeadReason {
 }
 
 impl OutboxEvent {
-    /// Whether it is still to be told.
+    /// Whether the event is still to be delivered.
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         self.status == EventStatus::Waiting

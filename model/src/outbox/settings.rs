@@ -1,27 +1,29 @@
-//! When and how much is sent, and what is shown of it.
+//! The settings and statistics of the outbox.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// When and how much is sent.
+/// The batching and retry settings of the outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutboxSettings {
-    /// Events of one request. The service works through them one by one, about 10 ms each, so that two hundred take two
-    /// seconds and stay far from any time-out; they are 17 KiB, and its default limit of a body is 112 KiB.
+    /// Limit of events per request. Nova processes them one by one, about 10 ms each, so 200 take
+    /// two seconds, far below any timeout. They are 17 KiB, and Nova's default limit for a body is
+    /// 112 KiB.
     pub batch_max: usize,
-    /// How long an event waits for company. Short against the minutes after which the service would act on the old state.
+    /// How long an event waits for others to join its batch. Short compared with the minutes after
+    /// which Nova would act on the old state.
     pub batch_wait: Duration,
-    /// Requests under way at once, about different instances. Four of two hundred drain 100,000 events in 15 s against a
-    /// service that takes 100 ms for a request.
+    /// Limit of concurrent requests, which concern different instances. Four requests of 200 events
+    /// drain 100,000 events in 15 s if Nova takes 100 ms per request.
     pub requests_max: usize,
-    /// First pause after a failure; it doubles.
+    /// The first backoff after a failure; it doubles.
     pub backoff_min: Duration,
-    /// Longest pause: a service that is back hears of everything within it.
+    /// The longest backoff, and so the longest delay after Nova has recovered.
     pub backoff_max: Duration,
-    /// How long a request of another conductor, of which nobody knows whether it was sent, may still arrive: its time
-    /// limit and the rest of its lease.
+    /// How long a request that another conductor may have sent can still arrive: its timeout plus
+    /// the rest of its lease.
     pub handover_wait: Duration,
-    /// How long after a 200 the server's power state is read back; `None` believes the 200.
+    /// How long after a 200 the server's power state is read back; `None` trusts the 200.
     pub read_back: Option<Duration>,
     /// How often an event is sent again whose read-back differs.
     pub repeats_max: u32,
@@ -42,26 +44,27 @@ impl Default for OutboxSettings {
     }
 }
 
-/// What the notifier shows to operators, of the nodes owned here.
+/// The notifier's statistics for the nodes that this conductor owns.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OutboxStats {
-    /// Untold events.
+    /// Undelivered events.
     pub depth: usize,
     /// How long the oldest of them has been known here.
     pub oldest: Duration,
-    /// Events in requests that are under way.
+    /// Events in requests that are in flight.
     pub in_flight: usize,
     /// Requests sent.
     pub requests: u64,
     /// Events that the service took.
     pub accepted: u64,
-    /// Events that it will never take.
+    /// Events that Nova rejected permanently.
     pub rejected: u64,
-    /// Events that were sent in vain.
+    /// Events whose delivery attempt failed.
     pub failed: u64,
     /// Events that were sent again since the server's recorded state still differed.
     pub repeated: u64,
-    /// Events by their code (`200`), and events of failed requests by the failure (`HTTP 503`, `timeout`).
+    /// Events by their code (`200`), and events of failed requests by the failure (`HTTP 503`,
+    /// `timeout`).
     pub results: BTreeMap<Box<str>, u64>,
     /// Why the last request failed; kept until one succeeds.
     pub last_error: Option<Box<str>>,

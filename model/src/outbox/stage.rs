@@ -1,4 +1,4 @@
-//! Where each event is on its way, and the lists by which the core finds those whose turn it is.
+//! The delivery stage of each event, and indexes that find the events which are due.
 
 use crate::command::EventOutcome;
 use crate::env::Mono;
@@ -7,54 +7,55 @@ use crate::port::compute::PowerUpdate;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
-/// Where an event is.
+/// The delivery stage of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// A former sender, which is gone, may have a request about it on its way; to be claimed.
+    /// Has to be claimed from a previous sender that is gone, but may have a request in flight.
     Foreign,
-    /// Its sender lives and hands it over; to be claimed all the same if it has not by then.
+    /// The live sender should hand it over. It is claimed if that has not happened by this time.
     Awaited(Mono),
-    /// The node has another owner; to be handed over, since nothing about it is under way.
+    /// Has to be handed over: the node has another owner, and no request is in flight.
     Leaving,
     /// To be sent, not before this.
     Later(Mono),
     /// To be sent.
     Ready,
-    /// To be sent without the others: a batch with it failed as a whole.
+    /// To be sent separately, because a batch with this event failed as a whole.
     Suspect,
-    /// In a request that is under way.
+    /// In a request that is in flight.
     Sent,
-    /// Taken; the server's state is read back at this time.
+    /// Accepted; the server's state is read back at this time.
     Check(Mono),
     /// The server's state is being read back.
     Checking,
-    /// Done with; the log is yet to say so.
+    /// Finished, but the outcome is not committed yet.
     Finished(EventOutcome),
-    /// Of no more interest here.
+    /// No longer tracked by this conductor.
     Over,
 }
 
-/// One event and its history here.
+/// One tracked event and its delivery attempts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pending {
     pub(super) update: PowerUpdate,
     pub(super) seq: u64,
     pub(super) known_since: Mono,
-    /// What is to be done about it here, by the log.
+    /// This conductor's duty for the event, according to the replicated state.
     pub(super) part: Part,
-    /// Not before this, whatever changes: a former sender's request may still arrive.
+    /// The earliest time to send, because a previous sender's request may still arrive.
     pub(super) held_until: Mono,
-    /// How long its sender may take to hand it over.
+    /// The deadline for the sender to hand the event over.
     pub(super) patience_until: Mono,
     /// Failures of this very event.
     pub(super) attempts: u32,
-    /// Failures alone, each after somebody else's success: the proof that it is the event and not the service.
+    /// Failures of the event alone, each after a success of other events. They show that the event
+    /// is at fault, not Nova.
     pub(super) strikes: u32,
-    /// The count of successes at its last failure alone.
+    /// The outbox's count of successes when this event last failed alone.
     pub(super) seen_successes: Option<u64>,
-    /// Sent again since the read-back differed.
+    /// How often the event was resent because the read-back differed.
     pub(super) repeats: u32,
-    /// Read-backs that told nothing.
+    /// The number of inconclusive read-backs.
     pub(super) vain_checks: u32,
     pub(super) stage: Stage,
 }
@@ -81,7 +82,7 @@ impl Stages {
         self.pending.values()
     }
 
-    /// Stores the event under the stage it has now, or forgets it.
+    /// Stores the event under its current stage, or removes it if the stage is `Over`.
     pub(super) fn put(&mut self, pending: Pending) {
         let instance = pending.update.instance;
         let old = if pending.stage == Stage::Over {
@@ -118,7 +119,7 @@ impl Stages {
 }
 
 impl Pending {
-    /// The event waits for its turn (again).
+    /// Returns the event in the waiting stage that follows from `duty`.
     pub(super) fn rest(mut self, now: Mono) -> Self {
         self.stage = match self.part {
             Part::Claim => Stage::Foreign,
@@ -131,7 +132,7 @@ impl Pending {
         self
     }
 
-    /// As it is, unless it is to go on with another conductor.
+    /// Returns the event unchanged, unless it is unfinished and no longer this conductor's to send.
     pub(super) fn or_leave(self, now: Mono) -> Self {
         if self.part == Part::Send || matches!(self.stage, Stage::Finished(_)) {
             self
@@ -140,7 +141,7 @@ impl Pending {
         }
     }
 
-    /// Something about it is under way, which must end first.
+    /// Whether a request or read-back for the event is in flight.
     pub(super) const fn is_busy(&self) -> bool {
         matches!(self.stage, Stage::Sent | Stage::Checking)
     }

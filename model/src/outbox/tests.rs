@@ -87,7 +87,7 @@ fn batch_error(code: u16) -> Result<Vec<ItemResult>, ComputeError> {
     })
 }
 
-/// The next request, whenever it is due.
+/// Advances time until the next request is due, and returns it.
 fn next(outbox: &mut Outbox, now: &mut Mono) -> Batch {
     for _ in 0..10_000 {
         if let Some(batch) = outbox.next_batch(*now) {
@@ -146,7 +146,8 @@ fn each_item_of_an_answer_is_treated_by_its_code() {
     let accepted = EventOutcome::Told(Told::Accepted);
     assert_eq!(done, [(1, accepted), (2, EventOutcome::Rejected(400))]);
 
-    // An unknown server and one without a host are tried a few times, another failure for ever; all by themselves.
+    // Events with 404 or 422 are retried a few times, and those with another failure for ever; each
+    // event separately.
     let mut tries = [0; 6];
     for _ in 0..40 {
         let batch = next(&mut outbox, &mut now);
@@ -341,7 +342,7 @@ fn what_another_life_may_have_sent_is_claimed_first_and_waits() {
     let mut outbox = outbox(std::slice::from_ref(&foreign));
     assert_eq!(outbox.claims(START), [foreign.instance]);
     assert_eq!(outbox.next_batch(after(60_000)), None);
-    // Until the log has it, it is claimed again and again.
+    // The claim is repeated until it is in the log.
     assert_eq!(outbox.claims(after(59_900)), [foreign.instance]);
     let claimed = OutboxEvent {
         sender: ME,
@@ -349,7 +350,7 @@ fn what_another_life_may_have_sent_is_claimed_first_and_waits() {
     };
     show(&mut outbox, after(60_000), &claimed);
     assert!(outbox.claims(START).is_empty());
-    // A newer event does not jump the wait.
+    // A newer event has to wait just as long.
     show(&mut outbox, after(61_000), &event(1, 8, PowerState::Off));
     assert_eq!(outbox.next_batch(after(92_499)), None);
     let batch = outbox.next_batch(after(92_500)).expect("the wait is over");
@@ -373,7 +374,7 @@ fn events_that_leave_while_they_are_under_way_are_forgotten_with_the_answer() {
     let mut outbox = outbox(&[event(1, 5, PowerState::On)]);
     let batch = outbox.next_batch(after(50)).expect("due");
     outbox.update(after(60), Uuid::from_u128(1), None);
-    // It comes back while the request is still under way: no second one leaves.
+    // The event returns while the request is still in flight, so no second request is sent.
     show(&mut outbox, after(70), &event(1, 6, PowerState::Off));
     assert_eq!(outbox.next_batch(after(500)), None);
     outbox.update(after(500), Uuid::from_u128(1), None);

@@ -1,4 +1,4 @@
-//! How one conductor looks at the replicated outbox: which events are its own to send, and whether they still are.
+//! One conductor's view of the replicated outbox: which events it has to send, claim or hand over.
 
 use crate::command::Session;
 use crate::outbox::OutboxEvent;
@@ -11,22 +11,22 @@ use uuid::Uuid;
 pub struct Seen<'a> {
     /// The event.
     pub event: &'a OutboxEvent,
-    /// What is to be done about it here.
+    /// This conductor's duty for the event.
     pub part: Part,
 }
 
 /// What one conductor has to do with an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Part {
-    /// To send it: the node is owned here, and the log names this very life.
+    /// Send it: this conductor owns the node, and this session is the recorded sender.
     Send,
-    /// To hand it over: the log names this life, and another conductor owns the node.
+    /// Hand it over: this session is the recorded sender, but another conductor owns the node.
     HandOver,
-    /// To wait until its sender, which lives, hands it over.
+    /// Wait until its live sender hands it over.
     Await,
-    /// To claim it: its sender's life is over.
+    /// Claim it: the sender's session has ended.
     Claim,
-    /// Nothing but to report it, if the service took it from here already.
+    /// Only record the outcome, if Nova has already accepted it from this conductor.
     Elsewhere,
 }
 
@@ -47,7 +47,8 @@ pub fn seen(state: &ClusterState, me: Session, instance: Uuid) -> Option<Seen<'_
     Some(Seen { event, part })
 }
 
-/// Whether every event of the batch is still this life's to send. A stale owner finds another sender, or none.
+/// Whether this session is still the sender of every event of the batch. A stale owner finds
+/// another sender, or no event.
 #[must_use]
 pub fn may_send(state: &ClusterState, me: Session, batch: &[PowerUpdate]) -> bool {
     let is_mine = |update: &PowerUpdate| {

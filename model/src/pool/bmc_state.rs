@@ -1,7 +1,7 @@
-//! What is known about one BMC: its round trip, its breaker, and the jobs that wait for it.
+//! The pool's state for one BMC: its round-trip time, its breaker, and its waiting jobs.
 //!
-//! A hundred thousand of these live in memory, so a healthy idle one is one flat struct without allocations; only a
-//! BMC in trouble has a box. The invariant: `flying` is the only conversation with this BMC.
+//! There can be 100,000 of these, so a healthy idle one is a flat struct without allocations; only
+//! a failing BMC has a box. Invariant: `in_flight` is the only running call to this BMC.
 
 use super::concurrency_limit::QUICK;
 use super::endpoint::{BlockKey, Endpoint, Protocol};
@@ -15,11 +15,12 @@ use std::time::Duration;
 /// One BMC.
 #[derive(Clone, Debug)]
 pub(super) struct BmcState {
-    /// The node that asked last; for operators.
+    /// The node that submitted the last job; shown to operators.
     pub(super) node: NodeId,
     pub(super) block: BlockKey,
     protocol: Protocol,
-    /// Smoothed round trip and its mean deviation in microseconds (RFC 6298); 0: never answered.
+    /// Smoothed round-trip time and its mean deviation in microseconds (RFC 6298); 0 if the BMC has
+    /// never responded.
     srtt_us: u32,
     deviation_us: u32,
     /// The best round trip, drifting towards the smoothed one.
@@ -30,9 +31,9 @@ pub(super) struct BmcState {
     write_at: Mono,
     pub(super) touched_at: Mono,
     pub(super) flying: Option<JobId>,
-    /// The job that stands in its block's ready set, and where.
+    /// The job that this BMC has in its block's ready set, and the class of that set.
     pub(super) offer: Option<(Class, JobId)>,
-    /// When the waiting jobs may be looked at again; it stands in the pool's set of holds.
+    /// When the waiting jobs are checked again; also listed in the pool's `holds`.
     pub(super) hold: Option<Mono>,
     /// Waiting jobs, most urgent first, in order of arrival.
     pub(super) queue: Vec<(Priority, JobId)>,
@@ -41,30 +42,31 @@ pub(super) struct BmcState {
     pub(super) trouble: Option<Box<Trouble>>,
 }
 
-/// Why a BMC is not simply asked.
+/// The failure state of a BMC, which delays or blocks calls.
 #[derive(Clone, Debug)]
 pub(super) struct Trouble {
     pub(super) kind: TroubleKind,
-    /// The error that says so.
+    /// The last error.
     pub(super) last: BmcError,
     pub(super) since: Mono,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TroubleKind {
-    /// Silent so many times in a row. The times matter once the breaker is open.
+    /// The BMC did not respond `failures` times in a row. The probe times apply once the breaker is
+    /// open.
     Silent {
         failures: u32,
         probe_at: Mono,
         user_at: Mono,
     },
-    /// Refused the credentials when it was asked for this reason.
+    /// The BMC refused the credentials in a login with this `login_reason`.
     Auth { until: Mono, reason: LogIndex },
-    /// Asked for patience.
+    /// The BMC asked for a pause.
     Busy { until: Mono },
 }
 
-/// Whether a job may leave for this BMC.
+/// Whether a job may be sent to this BMC now, later, or not at all.
 #[derive(Debug)]
 pub(super) enum Gate {
     Open(Lane),
@@ -72,14 +74,16 @@ pub(super) enum Gate {
     Shut(PoolRefusal),
 }
 
-/// Starts of more urgent jobs at one BMC before a less urgent one is let through; the per-BMC half of the guard.
+/// Starts of more urgent jobs at one BMC before a less urgent one is let through; the per-BMC part
+/// of the starvation guard.
 const PASSED_OVER_MAX: u8 = 7;
-/// A call is late, and yields its place to others, this long after its usual time; below it, scheduling noise of a
-/// busy conductor counts.
+/// The minimum time after which a call counts as late and frees its slot. Shorter delays may be
+/// scheduling noise of a busy conductor.
 const LATE_MIN: Duration = Duration::from_millis(100);
-/// The same for a BMC that never answered.
+/// The time after which a call is late, for a BMC that has never responded.
 const LATE_UNKNOWN: Duration = Duration::from_millis(500);
-/// Budget of one call for sensors, and so the longest that another call waits behind it. It has room for an IPMI login.
+/// The timeout of one sensor call, and so the longest that another call waits behind it. It allows
+/// for an IPMI login.
 const SENSORS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl BmcState {
@@ -104,7 +108,8 @@ impl BmcState {
         }
     }
 
-    // --- Waiting jobs -----------------------------------------------------------------------------
+    // --- Waiting
+    // jobs -----------------------------------------------------------------------------
 
     pub(super) fn enqueue(&mut self, priority: Priority, id: JobId) {
         let at = self
@@ -130,7 +135,7 @@ impl BmcState {
         favoured.into_iter().chain(self.queue.iter()).copied()
     }
 
-    /// `id` leaves the queue for the BMC.
+    /// Moves job `id` from the queue into flight.
     pub(super) fn launch(&mut self, priority: Priority, id: JobId, now: Mono) {
         self.dequeue(id);
         let passes = self.queue.last().is_some_and(|(last, _)| *last > priority);
@@ -143,7 +148,8 @@ impl BmcState {
         self.touched_at = now;
     }
 
-    // --- Breakers and pacing ----------------------------------------------------------------------
+    // --- Breakers and
+    // pacing ----------------------------------------------------------------------
 
     pub(super) fn gate(&self, job: &Job, submitted: Mono, now: Mono, told: &PoolSettings) -> Gate {
         let mut lane = Lane::Healthy;
@@ -170,7 +176,7 @@ impl BmcState {
                     } else {
                         probe_at
                     };
-                    // For sensors, one silence opens the breaker.
+                    // For sensors, a single timeout opens the breaker.
                     let is_open = failures >= told.open_after || job.priority == Priority::Sensors;
                     if is_open && now < opens {
                         return Gate::Shut(PoolRefusal::Silent {
@@ -206,7 +212,7 @@ impl BmcState {
         }
     }
 
-    /// When the pause between two conversations is over.
+    /// Returns when the required pause between two calls ends.
     fn free_at(&self, job: &Job, told: &PoolSettings) -> Mono {
         if self.protocol != Protocol::Ipmi {
             return Mono(0);
@@ -248,9 +254,10 @@ impl BmcState {
         }
     }
 
-    // --- Learning ---------------------------------------------------------------------------------
+    // ---
+    // Learning ---------------------------------------------------------------------------------
 
-    /// Notes the end of a conversation, whatever came of it.
+    /// Records the end of a call, whatever its outcome.
     pub(super) fn land(&mut self, write: bool, now: Mono) {
         self.flying = None;
         self.touched_at = now;
@@ -261,13 +268,14 @@ impl BmcState {
         }
     }
 
-    /// The BMC answered in a session, so the next call is not charged the packets of a login.
+    /// Records a response in a BMC session, so that the next call is not charged the packets of a
+    /// login.
     pub(super) const fn used_session(&mut self, now: Mono) {
         self.answered_at = stamp(now);
     }
 
-    /// The BMC said something. Returns the round trip over its best one in thousandths, if one is known, both as if nothing
-    /// came sooner than [`QUICK`].
+    /// Records a response. Returns the ratio of its round-trip time to the best one in thousandths,
+    /// if that is known. Both times count as at least [`QUICK`].
     pub(super) fn answered(&mut self, rtt: Option<Duration>, now: Mono) -> Option<u64> {
         self.trouble = None;
         self.answered_at = stamp(now);
@@ -290,7 +298,7 @@ impl BmcState {
         u64::try_from(inflation).ok()
     }
 
-    /// The BMC was silent. `spread` is a random number for the jitter.
+    /// Records that the BMC did not respond. `jitter` is a random number for the backoff.
     pub(super) fn silent(&mut self, last: BmcError, now: Mono, spread: u64, told: &PoolSettings) {
         let (failures, since) = match self.trouble.as_deref() {
             Some(Trouble {
@@ -316,13 +324,14 @@ impl BmcState {
         }));
     }
 
-    /// New credentials: whatever barred the BMC is over.
+    /// Resets the breakers after a change of credentials.
     pub(super) fn credentials_changed(&mut self) {
         self.trouble = None;
         self.answered_at = Mono(0);
     }
 
-    /// It refused the login that was made for `reason`. Only a later one opens the way before the time is over.
+    /// Opens the auth breaker after a refused login with this `reason`. Only a job with a later
+    /// reason passes before the backoff ends.
     pub(super) fn refused(
         &mut self,
         last: BmcError,
@@ -345,7 +354,8 @@ impl BmcState {
         }));
     }
 
-    /// Another conductor, or this one in a former life, was refused. What the BMC told us ourselves counts for more.
+    /// Opens the auth breaker for a refusal that another conductor or an earlier session recorded,
+    /// unless the BMC has responded to this pool. Returns whether it did.
     pub(super) fn bar(
         &mut self,
         last: BmcError,
@@ -361,7 +371,7 @@ impl BmcState {
         true
     }
 
-    /// The last reason for which a login was tried in vain.
+    /// Returns the `login_reason` of the last refused login.
     fn refused_reason(&self) -> Option<LogIndex> {
         match self.trouble.as_deref()?.kind {
             TroubleKind::Auth { reason, .. } => Some(reason),
@@ -385,18 +395,19 @@ impl BmcState {
         }));
     }
 
-    // --- Learned numbers --------------------------------------------------------------------------
+    // --- Learned
+    // numbers --------------------------------------------------------------------------
 
     pub(super) const fn srtt_us(&self) -> u32 {
         self.srtt_us
     }
 
-    /// What the BMC may take for this job, all retransmissions and logins included.
+    /// Returns the timeout for this job, including all retransmissions and logins.
     pub(super) fn timeout(&self, job: &Job, now: Mono, told: &PoolSettings) -> Duration {
         if job.priority == Priority::Sensors {
             return SENSORS_TIMEOUT;
         }
-        // The same on every conductor, whatever it has learned: their results are compared.
+        // A fixed timeout, because the results of different conductors are compared.
         if job.call == Call::LogIn {
             return told.write_timeout_min;
         }
@@ -427,7 +438,8 @@ impl BmcState {
         } else {
             told.read_timeout_min
         };
-        // Twice the patience after each silence, lest a BMC that became slow be taken for dead. A probe is short again.
+        // Double the timeout after each failure, so that a BMC that became slow is not taken for
+        // dead. A probe is short again.
         let doublings = if failures >= told.open_after {
             0
         } else {
@@ -442,7 +454,7 @@ impl BmcState {
         }
     }
 
-    /// After this long the call is no longer a normal one.
+    /// Returns the duration after which a call counts as late.
     pub(super) fn late_after(&self) -> Duration {
         if self.srtt_us == 0 {
             return LATE_UNKNOWN;
@@ -451,7 +463,7 @@ impl BmcState {
         Duration::from_micros(us).max(LATE_MIN)
     }
 
-    /// The estimated packets of one conversation now.
+    /// Returns the estimated number of packets of the next call.
     pub(super) fn packets(&self, now: Mono, told: &PoolSettings) -> u64 {
         if self.is_warm(now, told) {
             told.packets_warm
@@ -468,13 +480,13 @@ impl BmcState {
     }
 }
 
-/// Half to all of a pause, so that BMCs that fell silent together are not probed together.
+/// Returns half to all of `pause`, so that BMCs that failed together are not probed together.
 fn jittered(pause: Duration, spread: u64) -> Duration {
     let half = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX) / 2;
     Duration::from_millis(half + spread % half.max(1))
 }
 
-/// A moment as it is stored where 0 stands for never; a millisecond does not matter.
+/// Returns `now`, but at least 1 ms, because 0 means never.
 const fn stamp(now: Mono) -> Mono {
     if now.0 == 0 { Mono(1) } else { now }
 }

@@ -1,82 +1,93 @@
-//! Finds how many conversations the management network carries: additive increase while throughput rises,
-//! multiplicative decrease on silences or growing round trips, and every step checked against throughput.
+//! Adapts the limit of concurrent calls to the management network: additive increase while
+//! throughput rises, multiplicative decrease on timeouts or growing round-trip times. Every change
+//! is checked against throughput.
 //!
-//! Silences alone are a bad signal: a rack that loses power is silent however little one sends, and shrinking for it
-//! would punish the healthy rest. So each decrease is a *trial*: if throughput falls with it, the cause was not our
-//! load, the limit goes back and this much loss is tolerated for a while. Increases are checked alike, by milestones.
+//! Timeouts alone are a bad signal: a rack without power times out at any load, and lowering the
+//! limit for it would slow down the healthy rest. So each decrease is a *trial*: if throughput
+//! falls with it, our load was not the cause, the limit is restored, and this much loss is
+//! tolerated for a while. Increases are checked in the same way, at milestones.
 //!
-//! Throughput is that of a place in flight while it is taken, times the limit (Little's law). The machines of one beat
-//! leave in a few waves, and then nobody wants anything until the next beat: answers by the clock would tell of the
-//! demand, which no limit changes, and the limit would only ever go down.
+//! Throughput is calculated as the rate of one occupied slot times the limit (Little's law). Power
+//! sync sends its reads in a few bursts and is then idle, so responses per second of wall time
+//! would only measure the demand, which no limit changes, and the limit would only ever go down.
 //!
-//! The invariant: `limit_min <= limit <= limit_max`, and a limit that does not bind is never raised.
+//! Invariant: `limit_min <= limit <= limit_max`, and a limit that is not reached is never raised.
 
 use super::settings::PoolSettings;
 use crate::env::Mono;
 use std::time::Duration;
 
-/// Round trips up to here are alike: a queue of some milliseconds delays nobody, and a limit that avoids it cuts each beat
-/// of reads into many waves. Longer, and a small switch would lose datagrams before its queue was noticed.
+/// Round-trip times up to this count as equal: a queue of a few milliseconds delays nobody, and a
+/// limit that avoided it would split each burst of reads into many. With a higher value, a small
+/// switch would lose datagrams before its queue was noticed.
 pub(super) const QUICK: Duration = Duration::from_millis(5);
-/// A place counts as taken for no less than this: how long the shortest calls take is mostly up to this process and the grain of
-/// its clock, and says nothing about the network.
+/// The minimum time that a call counts as occupying a slot. Shorter times mostly reflect this
+/// process and the resolution of its clock, not the network.
 const PLACE_MIN: Duration = Duration::from_millis(10);
 /// Shortest window over which throughput is judged: two hundred round trips of 2.5 ms.
 const WINDOW_MIN: Duration = Duration::from_millis(500);
-/// A window with fewer outcomes than this goes on: 100 outcomes put the noise of a rate at 10 %.
+/// A window with fewer outcomes than this is extended: 100 outcomes put the noise of a rate at 10
+/// %.
 const WINDOW_OUTCOMES: u64 = 100;
-/// After a change of the limit the rate follows when the calls that left before it have come back, about a round trip
-/// later. The next window begins then, at most this much later.
+/// After a change of the limit, the next window begins when the earlier calls have returned: about
+/// one round trip later, and at most this long.
 const SETTLE_MAX: Duration = Duration::from_secs(1);
 /// Longest window, so that a slow fleet is judged as well.
 const WINDOW_MAX: Duration = Duration::from_secs(2);
-/// A longest window with fewer outcomes than this says nothing.
+/// A window of maximum length with fewer outcomes than this is ignored.
 const OUTCOMES_MIN: u64 = 8;
-/// Loss beyond this is a sign of overload: a call fails only after several retransmissions, so on a network that merely
-/// loses 5 % of its packets a silence is rarer than 1 in 10,000.
+/// Loss beyond this is a sign of overload: a call fails only after several retransmissions, so on a
+/// network that merely loses 5 % of its packets, fewer than 1 in 10,000 calls time out.
 const LOSS_PERMILLE: u64 = 20;
-/// Silences that make a loss at all.
+/// The minimum number of timeouts in a window to count as loss.
 const SILENCES_MIN: u64 = 3;
 /// Loss beyond this halves the limit.
 const HEAVY_LOSS_PERMILLE: u64 = 200;
-/// Round trips this much longer than at rest mean that half of what is in flight sits in queues.
+/// Round-trip times this much above the idle baseline mean that half of the calls in flight are in
+/// queues.
 const INFLATION_PERMILLE: u64 = 2000;
 /// Round trips up to here still let the limit grow.
 const GROW_INFLATION_PERMILLE: u64 = 1500;
-/// One sample counts at most this much, so that a single hang does not stand for the fleet.
+/// The cap on one sample, so that a single hang does not dominate the mean.
 const SAMPLE_PERMILLE_MAX: u64 = 8000;
-/// After a plateau the limit rests this long before it is probed upwards again.
+/// After a plateau, the limit is not raised for this long.
 const PLATEAU_REST: Duration = Duration::from_secs(5);
-/// A limit that was lowered while it delayed nobody, and delayed nobody for so long since, was not found under load: when it
-/// is needed, by a takeover say, it is probed as at the start.
+/// A limit that was lowered without being reached, and has not been reached for this long since,
+/// was not measured under load. When it is needed again, as in a takeover, slow start begins again.
 const STALE_AFTER: Duration = Duration::from_secs(30);
-/// First time for which loss that is not ours is tolerated; doubles up to the next.
+/// How long loss that is not caused by our load is first tolerated; doubles up to `TOLERATE_MAX`.
 const TOLERATE_MIN: Duration = Duration::from_secs(30);
-/// Longest such time. One window of 500 ms at 70 % every 4 minutes costs 0.1 % of throughput.
+/// The longest time for which such loss is tolerated. One window of 500 ms at 70 % every 4 minutes
+/// costs 0.1 % of throughput.
 const TOLERATE_MAX: Duration = Duration::from_secs(240);
 
-/// The search for the knee.
+/// The adaptive concurrency limit. It searches for the knee, where more concurrency stops
+/// increasing throughput.
 #[derive(Clone, Debug)]
 pub(super) struct Knee {
     limit: usize,
     initial: usize,
     min: usize,
     max: usize,
-    /// Grow by half a window, not by an eighth: nothing has pushed back yet.
+    /// Whether the limit grows by half per window instead of an eighth, because no overload was
+    /// seen yet.
     slow_start: bool,
     window: Window,
     trial: Option<Trial>,
-    /// The last limit at which growth was seen to pay, and the rate there (0: not measured yet).
+    /// The last limit at which growth increased throughput, and the rate there (0: not measured
+    /// yet).
     milestone: (usize, u64),
     rest_until: Mono,
-    /// When the limit last delayed anybody.
+    /// When the limit last delayed a job.
     bound_at: Mono,
-    /// It was lowered while it delayed nobody.
+    /// Whether the limit was lowered while it delayed no job.
     doubtful: bool,
-    /// When the limit was last lowered. What left before that tells of the load before it, and was answered by the cut.
+    /// When the limit was last lowered. Calls that started earlier reflect the previous load, and
+    /// are ignored.
     lowered_at: Mono,
     tolerated: Tolerated,
-    /// Mean inflation of a window at rest: the least one seen, drifting up slowly.
+    /// The mean inflation of round-trip times without overload: the least one seen, drifting up
+    /// slowly.
     resting_permille: u64,
     /// Calls in flight, and since when.
     flying: (usize, Mono),
@@ -92,12 +103,12 @@ struct Window {
     rtt_sum: u64,
     bound: bool,
     peak: usize,
-    /// How long places in flight were taken, all of them together.
+    /// The total time for which slots were occupied.
     taken_ms: u64,
 }
 
 impl Window {
-    /// Answers per thousand seconds that `limit` places give when all are taken.
+    /// Returns the responses per thousand seconds that `limit` fully occupied slots would give.
     fn rate(&self, limit: usize) -> u64 {
         let limit = u64::try_from(limit).unwrap_or(u64::MAX);
         let least_ms = self.answers.saturating_mul(millis(PLACE_MIN));
@@ -154,7 +165,7 @@ impl Knee {
         }
     }
 
-    /// New bounds; what was found is kept within them.
+    /// Applies new bounds, and clamps the current limit to them.
     pub(super) fn configure(&mut self, settings: &PoolSettings) {
         self.initial = settings.limit_initial;
         self.min = settings.limit_min;
@@ -164,13 +175,13 @@ impl Knee {
         self.milestone = (self.limit, 0);
     }
 
-    /// Conversations that may be in flight.
+    /// Returns the number of calls that may be in flight.
     pub(super) const fn limit(&self) -> usize {
         self.limit
     }
 
-    /// A BMC answered a call that left at `started`; `inflation` is its round trip over its usual best one, in
-    /// thousandths, where that is known.
+    /// Records the response to a call that began at `started`. `inflation` is the ratio of its
+    /// round-trip time to the BMC's best one, in thousandths, if known.
     pub(super) fn answered(&mut self, now: Mono, started: Mono, inflation: Option<u64>) {
         if now < self.window.since {
             return;
@@ -183,20 +194,21 @@ impl Knee {
         }
     }
 
-    /// A BMC that had answered its last call was silent to one that left at `started`. A call gives up after seconds: the
-    /// silences of one overload arrive over many windows, and each of those would lower the limit again.
+    /// Records the timeout of a call to a previously responsive BMC. Calls from before the last
+    /// decrease are ignored: timeouts take seconds, so one overload would otherwise lower the limit
+    /// in many windows.
     pub(super) fn silent(&mut self, started: Mono) {
         if started >= self.lowered_at {
             self.window.silences = self.window.silences.saturating_add(1);
         }
     }
 
-    /// A job had to wait because of the limit.
+    /// Records that a job had to wait because of the limit.
     pub(super) const fn bound(&mut self) {
         self.window.bound = true;
     }
 
-    /// So many are in flight from now on.
+    /// Records the current number of calls in flight.
     pub(super) fn in_flight(&mut self, now: Mono, count: usize) {
         let (before, since) = self.flying;
         let span = millis(now.since(since.max(self.window.since)));
@@ -260,7 +272,7 @@ impl Knee {
             self.void_trial();
         }
         if let Some(trial) = self.trial.take() {
-            // Hurt by more than six tenths of the cut: our load was not the cause.
+            // Throughput fell by more than 60 % of the cut, so our load was not the cause.
             let bearable = 1000 - trial.cut_permille * 6 / 10;
             if rate < trial.rate * bearable / 1000 {
                 self.limit = trial.limit;
@@ -299,7 +311,7 @@ impl Knee {
         }
     }
 
-    /// Nobody answered at all: forget the search and come back gently.
+    /// Handles a window without any response: restarts the search from at most the initial limit.
     fn blackout(&mut self, now: Mono) {
         self.limit = self.initial.min(self.limit);
         self.slow_start = true;
@@ -309,7 +321,7 @@ impl Knee {
         self.tolerated.until = now;
     }
 
-    /// So little was wanted that the lower limit could neither hurt nor help: what was found before stands.
+    /// Cancels a trial and restores the limit, because demand was too low to test the lower one.
     fn void_trial(&mut self) {
         if let Some(trial) = self.trial.take() {
             self.limit = trial.limit;
@@ -343,7 +355,7 @@ impl Knee {
         if measured == 0 || self.limit < limit {
             self.milestone = (self.limit, rate);
         } else if self.limit * 4 >= limit * 5 {
-            // Growth has to bring three tenths of what it would on an idle network.
+            // Growth has to bring 30 % of the gain that it would bring on an idle network.
             let gain = (self.limit - limit) * 300 / limit;
             let wanted = 1000 + u64::try_from(gain).unwrap_or(1000);
             if rate < measured * wanted / 1000 {
@@ -362,8 +374,8 @@ impl Knee {
         }
     }
 
-    /// `inflation` in relation to what it is when nothing is overloaded. Round trips of some BMCs scatter by
-    /// themselves; only a change of the scatter tells of load.
+    /// Returns `inflation` relative to its baseline without overload. The round-trip times of some
+    /// BMCs always vary; only a change of that variation indicates load.
     fn over_rest(&mut self, inflation: u64) -> u64 {
         let drifted = self.resting_permille + self.resting_permille / 500;
         self.resting_permille = drifted.min(inflation).max(1000);

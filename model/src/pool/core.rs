@@ -1,12 +1,13 @@
-//! The pool itself: queues, limits and the order in which jobs leave.
+//! The pool itself: queues, limits and the order in which jobs start.
 //!
-//! Jobs wait per BMC. Of each BMC that is free, the best job stands in the *ready set* of its address block, by class
-//! (lane and priority) and arrival; the heads of the blocks that have room stand in `eligible`. So one start costs a few
-//! searches in ordered sets, however many jobs wait, and a full block or a paused BMC is never looked at in vain.
+//! Jobs wait per BMC. The best job of each free BMC is in the *ready set* of its address block, by
+//! class (lane and priority) and arrival; the first jobs of the blocks with free slots are in
+//! `eligible`. A start therefore costs a few searches in ordered sets, however many jobs wait, and
+//! full blocks and paused BMCs are never scanned.
 //!
-//! Two lanes have limits of their own. A conversation with a BMC whose last call was silent, or one that takes much
-//! longer than usual, holds its place for seconds and sends next to nothing: it counts as *suspect*, so that dead BMCs
-//! do not take the places of healthy ones.
+//! There are two lanes with separate limits. A call to a BMC that did not respond last time, or a
+//! call that takes much longer than usual, occupies its slot for seconds and sends almost nothing.
+//! It counts as *suspect*, so that dead BMCs do not take the slots of healthy ones.
 
 mod dispatch;
 #[cfg(test)]
@@ -36,23 +37,24 @@ const SYNC_FIRST: [Class; CLASSES] =
 const RECOVERY_FIRST: [Class; CLASSES] =
     Class::all([Priority::Recovery, Priority::Sync, Priority::User]);
 
-/// What the shell has to carry out.
+/// An action for the pool's actor to carry out.
 #[derive(Debug)]
 pub enum Effect<T> {
-    /// Make the call of this job now; it ends within `budget`. Then report to [`SyncPool::finished`].
+    /// Make the call of this job now; it ends within `budget`. Then report to
+    /// [`SyncPool::finished`].
     Start {
         /// The job; see [`SyncPool::job`].
         id: JobId,
         /// The longest that the call may take.
         budget: Duration,
     },
-    /// Tell the asker that nothing left.
+    /// Report to the caller that the job was not started.
     Reject {
         /// The job as it was submitted.
         job: Job,
         /// What was submitted with it.
         payload: T,
-        /// Why.
+        /// The reason for the rejection.
         refusal: PoolRefusal,
     },
 }
@@ -60,18 +62,18 @@ pub enum Effect<T> {
 /// How a started call ended.
 #[derive(Clone, Copy, Debug)]
 pub enum Outcome<'a> {
-    /// The BMC answered.
+    /// The BMC responded.
     Answered,
     /// The BMC call failed.
     Failed(&'a BmcError),
     /// The call was never made (the lease was over).
     NotMade,
-    /// The call was made and nobody knows how it ended.
+    /// The call was made, but its outcome is unknown.
     Lost,
 }
 
 impl<'a> Outcome<'a> {
-    /// What the result of a call tells the pool.
+    /// Classifies the result of a call.
     #[must_use]
     pub const fn of(result: &'a Result<Answer, Failure>) -> Self {
         match result {
@@ -90,7 +92,7 @@ pub struct Ended<T> {
     pub job: Job,
     /// What was submitted with it.
     pub payload: T,
-    /// When it left.
+    /// When the call started.
     pub started: Mono,
 }
 
@@ -106,9 +108,9 @@ struct Flight {
     started: Mono,
     lane: Lane,
     late_at: Mono,
-    /// Whether silence within this budget means anything.
+    /// Whether the budget was long enough for a timeout to count against the BMC.
     telling: bool,
-    /// The credentials have changed since: that the old ones were refused means nothing.
+    /// Whether the credentials have changed since the start, so that a refusal is ignored.
     outdated: bool,
 }
 
@@ -116,18 +118,19 @@ struct Flight {
 struct Block {
     in_flight: [usize; LANES],
     ready: [BTreeSet<(JobId, BmcKey)>; CLASSES],
-    /// What stands in `eligible` for this block.
+    /// The entries of this block in `eligible`.
     listed: [Option<JobId>; CLASSES],
 }
 
 /// First quota of the suspect lane; see `learn`.
 const SUSPECT_QUOTA_INITIAL: usize = 64;
 
-/// The pool. `T` is what the shell wants back with each job.
+/// The pool. `T` is a payload that is returned with each job.
 pub struct SyncPool<T> {
     pub(super) settings: PoolSettings,
     pub(super) knee: Knee,
-    /// A further limit for sensors. They teach only this one, because they never try the whole of the other.
+    /// A separate limit for sensor calls. They adapt only this one, because they never use the
+    /// whole main limit.
     sensor_knee: Knee,
     sensors_in_flight: usize,
     bucket: TokenBucket,
@@ -179,13 +182,14 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// The numbers it works by.
+    /// Returns the current settings.
     #[must_use]
     pub const fn settings(&self) -> &PoolSettings {
         &self.settings
     }
 
-    /// New numbers, from a reload. What is in flight or waits beyond them ends as it would have.
+    /// Applies new settings after a reload. Jobs that are in flight or queued beyond the new limits
+    /// are not affected.
     pub fn configure(&mut self, now: Mono, settings: PoolSettings, out: &mut Vec<Effect<T>>) {
         self.settings = settings.clamped();
         self.knee.configure(&self.settings);
@@ -196,7 +200,7 @@ impl<T> SyncPool<T> {
             self.settings.packets_burst,
         );
         self.bucket = TokenBucket::new(rate, burst, now);
-        // A deadline stands in its set as the moment by which the job has to start.
+        // `deadlines` holds the time by which each job has to start, which depends on the settings.
         let waiting = self.jobs.iter().filter(|(_, entry)| entry.flight.is_none());
         self.deadlines = waiting
             .map(|(id, entry)| (self.start_by(&entry.job), *id))
@@ -215,7 +219,8 @@ impl<T> SyncPool<T> {
         self.jobs.get(&id).map(|entry| (&entry.job, &entry.payload))
     }
 
-    // --- Inputs -----------------------------------------------------------------------------------
+    // ---
+    // Inputs -----------------------------------------------------------------------------------
 
     /// Takes a job. Its start or its rejection may be among the effects at once.
     pub fn submit(&mut self, now: Mono, job: Job, payload: T, out: &mut Vec<Effect<T>>) -> JobId {
@@ -257,7 +262,7 @@ impl<T> SyncPool<T> {
         id
     }
 
-    /// A started call ended, after `rtt`. `None` if the pool knows no such call.
+    /// Handles the end of a started call after `rtt`. Returns `None` for an unknown call.
     pub fn finished(
         &mut self,
         now: Mono,
@@ -294,8 +299,8 @@ impl<T> SyncPool<T> {
         })
     }
 
-    /// `node` has left this BMC: what it still waits for is rejected, and what was learned goes unless the BMC serves
-    /// others just now.
+    /// Removes `node` from this BMC: rejects its waiting jobs, and drops the BMC's state unless
+    /// other jobs use it.
     pub fn forget(&mut self, now: Mono, bmc: BmcKey, node: NodeId, out: &mut Vec<Effect<T>>) {
         let Some(state) = self.bmcs.get(&bmc) else {
             return;
@@ -322,7 +327,7 @@ impl<T> SyncPool<T> {
         self.dispatch(now, out);
     }
 
-    /// Changes what `node` has waiting at this BMC, before it leaves.
+    /// Changes the payloads of the jobs that `node` has waiting at this BMC.
     pub fn amend(&mut self, bmc: BmcKey, node: NodeId, mut change: impl FnMut(&mut T)) {
         let Some(state) = self.bmcs.get(&bmc) else {
             return;
@@ -334,7 +339,7 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// The operator changed the credentials: whatever barred the BMC is over.
+    /// Resets the BMC's breakers after a change of credentials.
     pub fn credentials_changed(&mut self, now: Mono, bmc: BmcKey, out: &mut Vec<Effect<T>>) {
         if let Some(state) = self.bmcs.get_mut(&bmc) {
             state.credentials_changed();
@@ -347,8 +352,8 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// A login at this BMC was refused before this pool knew of it: by another conductor, or in a former life of this one.
-    /// Its breaker opens as if the refusal had come here, to a login that was made for `reason`.
+    /// Opens the auth breaker for a refusal that another conductor or an earlier session recorded,
+    /// as if this pool's own login with `reason` had been refused.
     pub fn bar(
         &mut self,
         now: Mono,
@@ -371,7 +376,7 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Time has passed. Call it at [`SyncPool::wake_at`]; earlier or later does no harm.
+    /// Handles timers. Call it at [`SyncPool::wake_at`]; earlier or later does no harm.
     pub fn tick(&mut self, now: Mono, out: &mut Vec<Effect<T>>) {
         self.advance(now, out);
         self.dispatch(now, out);
@@ -392,7 +397,8 @@ impl<T> SyncPool<T> {
             .min()
     }
 
-    // --- Admission --------------------------------------------------------------------------------
+    // ---
+    // Admission --------------------------------------------------------------------------------
 
     fn admit(&self, now: Mono, job: &Job) -> Result<(), PoolRefusal> {
         let full = |waiting, scope| PoolRefusal::PoolFull {
@@ -400,7 +406,7 @@ impl<T> SyncPool<T> {
             waiting,
             scope,
         };
-        // Waiting reads of sensors keep out only other reads of sensors.
+        // Waiting sensor reads count against the queue limits only for other sensor reads.
         let last = job.priority.max(Priority::Sync);
         let queued = |state: &BmcState| state.queue.partition_point(|(one, _)| *one <= last);
         let waiting: usize = self.waiting[..=last.index()].iter().sum();

@@ -1,18 +1,19 @@
-//! Which BMC a node means, and which addresses share a path to it.
+//! Keys that identify a node's BMC and the address block that it is in.
 
 use crate::driver::BmcTarget;
 use crate::ids::NodeId;
 use std::net::IpAddr;
 
-/// Names one BMC: a hash of address and port, so that two nodes with the same BMC are served one after the other.
+/// Names one BMC: a hash of address and port, so that two nodes with the same BMC are served one
+/// after the other.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct BmcKey(pub u64);
 
-/// Names the BMCs that share a switch or a gateway, as far as addresses tell.
+/// Identifies an address block: BMCs that probably share a switch or a gateway.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct BlockKey(pub u64);
 
-/// How the BMC is spoken to, where that changes the pacing.
+/// The protocol of a BMC, as far as it affects pacing.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Protocol {
     /// IPMI over LAN: `[ipmi]min_command_interval` holds.
@@ -43,7 +44,7 @@ impl Default for BlockPrefix {
 pub struct MachineKey(pub u64);
 
 impl MachineKey {
-    /// The machine that a target means; none where there is no machine.
+    /// Returns the key of the machine at `target`; `None` for a fake machine.
     #[must_use]
     pub fn of(node: NodeId, target: &BmcTarget) -> Option<Self> {
         let BmcKey(bmc) = Endpoint::of(node, target, BlockPrefix::default()).bmc;
@@ -55,7 +56,8 @@ impl MachineKey {
                 ))
             }
             BmcTarget::Redfish(redfish) => {
-                // One service may stand for many machines, told apart by the path of the service or of the system.
+                // One service may stand for many machines, told apart by the path of the service or
+                // of the system.
                 let service = fnv(bmc, redfish.root.trim_end_matches('/').as_bytes());
                 let system = redfish.system_id.as_deref().unwrap_or_default();
                 let system = system.trim_end_matches('/').as_bytes();
@@ -73,13 +75,13 @@ pub struct Endpoint {
     pub bmc: BmcKey,
     /// Its block.
     pub block: BlockKey,
-    /// How it is spoken to.
+    /// The protocol of the BMC.
     pub protocol: Protocol,
 }
 
 impl Endpoint {
-    /// The endpoint of a node's BMC. A BMC that is named and not numbered is a block of its own: a name tells nothing
-    /// about its path. Fake machines have no BMC, so each node is its own.
+    /// Returns the endpoint of a node's BMC. A BMC with a host name is a block of its own, because
+    /// a name does not reveal its network. Each fake machine has its own endpoint.
     #[must_use]
     pub fn of(node: NodeId, target: &BmcTarget, prefix: BlockPrefix) -> Self {
         match target {
@@ -158,9 +160,10 @@ fn split_origin(origin: &str) -> (&str, u16) {
     }
 }
 
-/// FNV-1a, 64 bits (Fowler, Noll, Vo; RFC 9923): stable across processes and versions, and good enough for keys that
-/// nobody attacks: whoever may set `driver_info` may point two nodes at one BMC anyway. 100,000 BMCs collide with a
-/// chance of 3 in 10^10; a collision only serialises two BMCs.
+/// The offset basis of 64-bit FNV-1a (Fowler, Noll, Vo; RFC 9923). The hash is stable across
+/// processes and versions. It need not resist attacks: anyone who may set `driver_info` can point
+/// two nodes at one BMC anyway. 100,000 BMCs collide with a probability of 3 in 10^10, and a
+/// collision only serialises two BMCs.
 const FNV_START: u64 = 0xcbf2_9ce4_8422_2325;
 
 fn fnv(start: u64, bytes: &[u8]) -> u64 {

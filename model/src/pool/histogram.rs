@@ -1,8 +1,10 @@
-//! Durations counted in log-linear buckets: four per doubling, so a percentile is at most 19 % off, in 1 KiB.
+//! Durations counted in log-linear buckets: four per doubling, so a percentile is at most 19 % off,
+//! in 1 KiB.
 
 use std::time::Duration;
 
-/// Four buckets for each of the 30 doublings from 1 µs up; the last holds everything from 9 minutes on.
+/// Four buckets for each of the 30 doublings from 1 µs up; the last holds everything from 9 minutes
+/// on.
 const BUCKETS: usize = 120;
 
 /// A histogram of durations.
@@ -47,7 +49,8 @@ impl Histogram {
         self.sum_us
     }
 
-    /// The duration that `permille` thousandths of all do not exceed (upper edge of its bucket); zero if none was counted.
+    /// The duration that `permille` thousandths of all do not exceed (upper edge of its bucket);
+    /// zero if none was counted.
     #[must_use]
     pub fn at(&self, permille: u64) -> Duration {
         let rank = self.total.saturating_mul(permille.min(1000)).div_ceil(1000);

@@ -1,4 +1,4 @@
-//! What the pool is asked, and what it answers.
+//! The jobs that are submitted to the pool, and their results.
 
 use super::endpoint::Endpoint;
 use crate::env::Mono;
@@ -7,16 +7,17 @@ use crate::machine::{Answer, BmcError, Call, ErrorClass};
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-/// Who is waiting for a job; the order in which jobs leave.
+/// The priority of a job, most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Priority {
     /// A person or service waits for it.
     User,
-    /// A node with a power fault is looked at again.
+    /// A read of a node with a power fault.
     Recovery,
     /// The regular read of the power state.
     Sync,
-    /// Sensors. They use only what nobody else wants, and their outcome opens and closes no breaker.
+    /// Sensor reads. They use only spare capacity, and their outcome neither opens nor closes a
+    /// breaker.
     Sensors,
 }
 
@@ -38,39 +39,41 @@ impl Priority {
     }
 }
 
-/// One wish to talk to a BMC.
+/// One call to a BMC, with its scheduling data.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Job {
     /// The node it is for.
     pub node: NodeId,
     /// The BMC, by [`Endpoint::of`].
     pub endpoint: Endpoint,
-    /// Who waits for it.
+    /// The priority of the job.
     pub priority: Priority,
-    /// What to say to it.
+    /// The call to make.
     pub call: Call,
-    /// When the answer stops being of use. The pool rejects the job when too little is left, and never gives the BMC
-    /// call a budget that reaches beyond.
+    /// When the response is no longer useful. The pool rejects the job when too little time is
+    /// left, and never gives the call a budget beyond this.
     pub deadline: Mono,
-    /// The asker's name for this question; comes back in the [`Report`].
+    /// The caller's id for this job; returned in the [`Report`].
     pub ticket: Ticket,
-    /// The tenure under which it was asked; checked before a write leaves.
+    /// The node's epoch at submission; checked before a write is sent.
     pub epoch: Epoch,
-    /// The last reason to try the login; see [`NodeRecord::reason_to_log_in`](crate::node::record::NodeRecord::reason_to_log_in).
-    /// A breaker that opened for an earlier one lets the job through.
+    /// The last reason to try the login; see
+    /// [`NodeRecord::reason_to_log_in`](crate::node::record::NodeRecord::reason_to_log_in). An auth
+    /// breaker that opened for an earlier reason lets the job through.
     pub login_reason: LogIndex,
 }
 
-/// Why a job brought no answer. The text reaches `last_error`.
+/// The error of a job. The text reaches `last_error`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Failure {
     /// The BMC call was made and failed.
     #[error(transparent)]
     Bmc(#[from] BmcError),
-    /// The call was never made: nothing left for the BMC.
+    /// The call was never made: nothing was sent to the BMC.
     #[error(transparent)]
     Refused(#[from] PoolRefusal),
-    /// The call was made and its outcome was lost by a fault of baton's own; a write may or may not have taken effect.
+    /// The call was made and its outcome was lost by a fault of baton's own; a write may or may not
+    /// have taken effect.
     #[error("the outcome of `{operation}` was lost inside the conductor; see its log")]
     Lost {
         /// What had been started.
@@ -79,7 +82,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Decides retry and who is told.
+    /// Returns the class, which decides whether the job is retried and who is notified.
     #[must_use]
     pub const fn class(&self) -> ErrorClass {
         match self {
@@ -90,20 +93,21 @@ impl Failure {
     }
 }
 
-/// Why the pool let nothing leave.
+/// The reason why the pool did not start a job.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PoolRefusal {
-    /// The circuit breaker of this BMC is open: it was silent several times in a row.
+    /// The circuit breaker of this BMC is open: it did not respond several times in a row.
     #[error("{last} ({failures} failures in a row; baton tries again within {} s)", ceil_secs(.retry_in))]
     Silent {
         /// The last error of a real call.
         last: Box<BmcError>,
-        /// Consecutive silences.
+        /// The number of consecutive failures.
         failures: u32,
         /// When a job of the same priority will be let through as a probe.
         retry_in: Duration,
     },
-    /// The auth breaker of this BMC is open: it refused the credentials, and BMCs lock accounts that keep trying.
+    /// The auth breaker of this BMC is open: it refused the credentials, and BMCs lock accounts
+    /// that keep trying.
     #[error(
         "{last}. baton does not log in again for {} s, so that the BMC does not lock the account. New credentials in \
          driver_info, the end of the maintenance or a later request allow a login earlier, within a limit",
@@ -115,10 +119,10 @@ pub enum PoolRefusal {
         /// When one attempt is made even without new credentials.
         retry_in: Duration,
     },
-    /// The BMC asked for patience that lasts longer than the job.
+    /// The BMC asked for a pause that ends after the job's deadline.
     #[error("{last}; the BMC requested a pause of {} s", ceil_secs(.retry_in))]
     Busy {
-        /// What the BMC said.
+        /// The BMC's error.
         last: Box<BmcError>,
         /// When it may be asked again.
         retry_in: Duration,
@@ -143,7 +147,8 @@ pub enum PoolRefusal {
         /// `for this BMC` or `in this conductor`.
         scope: &'static str,
     },
-    /// The conductor may not write to this node (any more): its session ended or the node's tenure moved on.
+    /// The conductor may not write to this node (any more): its session ended or the node's epoch
+    /// changed.
     #[error("`{operation}` was not sent: this conductor's lease has expired")]
     LeaseOver {
         /// What was to be done.
@@ -158,7 +163,7 @@ pub enum PoolRefusal {
 }
 
 impl PoolRefusal {
-    /// Decides retry and who is told.
+    /// Returns the class, which decides whether the job is retried and who is notified.
     #[must_use]
     pub const fn class(&self) -> ErrorClass {
         match self {
@@ -172,7 +177,7 @@ impl PoolRefusal {
         }
     }
 
-    /// When asking again may bring more than this refusal did; `None` where time alone changes nothing.
+    /// Returns the delay after which a retry may succeed; `None` if the refusal has no known end.
     #[must_use]
     pub const fn retry_in(&self) -> Option<Duration> {
         match self {
@@ -186,8 +191,8 @@ impl PoolRefusal {
         }
     }
 
-    /// The BMC's own last error, where the refusal stands for one. A breaker that answers from memory counts for the
-    /// asker as the failure that it remembers; queueing refusals say nothing about the BMC.
+    /// Returns the BMC's last error if a breaker caused the refusal; the caller treats it like that
+    /// error. Queueing refusals have none, because they are unrelated to the BMC.
     #[must_use]
     pub const fn last_error(&self) -> Option<&BmcError> {
         match self {
@@ -202,25 +207,26 @@ impl PoolRefusal {
     }
 }
 
-/// Whole seconds, rounded up, for texts: "in 0 s" would be a lie.
+/// Returns whole seconds for messages, rounded up so that they never show "in 0 s".
 const fn ceil_secs(span: &Duration) -> u64 {
     span.as_secs() + if span.subsec_nanos() > 0 { 1 } else { 0 }
 }
 
-/// The end of one job, for whoever submitted it. Exactly one comes per job.
+/// The result of one job, for its caller. There is exactly one per job.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
     /// The node.
     pub node: NodeId,
-    /// The asker's name for the question.
+    /// The caller's id for the job.
     pub ticket: Ticket,
-    /// When the call left; `None` if it never did. A read that left before a power action ended proves nothing about it.
+    /// When the call started; `None` if it never did. A read that started before a power action
+    /// ended proves nothing about it.
     pub started: Option<Mono>,
     /// When the outcome was known.
     pub finished: Mono,
     /// How long the call took, if one was made.
     pub rtt: Option<Duration>,
-    /// What came of it.
+    /// The response or the error.
     pub outcome: Result<Answer, Failure>,
 }
 
@@ -228,7 +234,7 @@ pub struct Report {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct JobId(pub(super) NonZeroU64);
 
-/// Which limit a conversation counts against.
+/// The limit that a call counts against.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Lane {
     Healthy = 0,

@@ -1,9 +1,9 @@
-//! The sync pool: decides when a BMC query or command may leave.
+//! The sync pool: decides when a call to a BMC may start.
 //!
-//! Owns priorities, limits, pacing, learned timeouts, circuit and auth breakers, and the search for the knee of the
-//! management network. It owns no socket, no timer and no clock: the actor around it hands in `now` and carries the
-//! effects out. The one invariant to know: **at most one conversation per BMC is in flight**, and every job that was
-//! submitted ends in exactly one of started or rejected.
+//! It handles priorities, limits, pacing, learned timeouts, circuit and auth breakers, and the
+//! adaptive concurrency limit. It has no socket, timer or clock: its actor passes in `now` and
+//! carries out the effects. Invariants: **at most one call per BMC is in flight**, and every
+//! submitted job is either started or rejected, exactly once.
 
 mod bmc_state;
 mod concurrency_limit;

@@ -31,7 +31,7 @@ impl TokenBucket {
         self.level = self.level.saturating_add(added).min(self.burst);
     }
 
-    /// Takes `packets`, or says when they will be there.
+    /// Takes `packets` tokens, or returns when they will be available.
     pub(super) fn take(&mut self, now: Mono, packets: u64) -> Result<(), Mono> {
         self.fill(now);
         let cost = packets.saturating_mul(1000).min(self.burst);

@@ -1,101 +1,114 @@
-//! The pool's numbers, each with its reason.
+//! The settings of the pool, with the reasons for their defaults.
 
 use std::time::Duration;
 
-/// A Redfish BMC is first asked for its root, a session and the list of its systems, and then for the power state; a slow one takes
-/// more than a second for each.
+/// The factor for the timeout of a first contact. A Redfish BMC gets requests for its root, a
+/// session, its systems and the power state, and a slow one takes more than a second for each.
 pub(super) const FIRST_CONTACT: u32 = 3;
 
 /// How the pool paces. The defaults suit a management network of a few racks up to 100,000 BMCs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolSettings {
-    /// Conversations in flight right after start and after a blackout; the search for the knee begins here. 128
-    /// cold logins of 50 ms each reach the 5,000 machines that a takeover may bring in two seconds; each BMC has one of them,
-    /// so an ordinary switch port carries a few packets each.
+    /// The concurrency limit after start and after a window without any response. 128 concurrent
+    /// logins of 50 ms each reach the 5,000 machines of a takeover in two seconds. Each BMC gets
+    /// only one, so each switch port carries just a few packets.
     pub limit_initial: usize,
-    /// The search never goes below. With 8 conversations of 5 ms each the pool still makes 1,600 reads a second.
+    /// The lowest concurrency limit. With 8 calls of 5 ms each, the pool still makes 1,600 reads a
+    /// second.
     pub limit_min: usize,
-    /// The search never goes above. 100,000 BMCs at 300 ms (slow Redfish) read once a minute keep 500 in flight; four
-    /// times that leaves room for a slower fleet, and a conversation holds about 10 KiB.
+    /// The highest concurrency limit. 100,000 BMCs at 300 ms (slow Redfish) read once a minute keep
+    /// 500 calls in flight; four times that allows for a slower fleet. A call holds about 10 KiB.
     pub limit_max: usize,
-    /// Extra places that only users' jobs (and the starvation guard) may take when the limit is reached, so that a
-    /// person does not wait behind slow reads.
+    /// Extra slots that only users' jobs (and the starvation guard) may take when the limit is
+    /// reached, so that a person does not wait behind slow reads.
     pub user_reserve: usize,
-    /// Conversations at once with BMCs whose last call went unanswered, beside the limit. They hold a place for
-    /// seconds and load the network little; 512 probe 10,000 dead BMCs of 5 s each in 100 s.
+    /// Limit of concurrent calls to BMCs that did not respond last time, in addition to the main
+    /// limit. They occupy a slot for seconds and cause little load; 512 slots probe 10,000 dead
+    /// BMCs of 5 s each in 100 s.
     pub suspects_max: usize,
-    /// In flight per address block. A /24 of 254 BMCs at 5 ms each is read in 20 ms; behind one switch more would only queue.
+    /// In flight per address block. A /24 of 254 BMCs at 5 ms each is read in 20 ms; behind one
+    /// switch more would only queue.
     pub block_max: usize,
-    /// In flight per address block with suspects; a dead rack is probed gently.
+    /// Calls to suspect BMCs in flight per address block, so that a dead rack is probed gently.
     pub block_suspects_max: usize,
-    /// Jobs waiting in all. A conductor owns up to 100,000 nodes with one read outstanding each, and a burst of 10,000
-    /// requests on top must fit.
+    /// Jobs waiting in all. A conductor owns up to 100,000 nodes with one read outstanding each,
+    /// and a burst of 10,000 requests on top must fit.
     pub queue_max: usize,
-    /// Jobs waiting per BMC. One node asks one question at a time, so 8 is a chassis with eight nodes behind one BMC.
+    /// Jobs waiting per BMC. A node submits one job at a time, so 8 allows for a chassis with eight
+    /// nodes behind one BMC.
     pub queue_per_bmc_max: usize,
-    /// BMCs remembered at once; five times the fleet that one conductor is meant for. 100 MiB at the very worst.
+    /// BMCs remembered at once; five times the fleet that one conductor is meant for. 100 MiB at
+    /// the very worst.
     pub bmcs_max: usize,
-    /// Datagrams or segments per second, estimated. 100,000 small packets are 100 Mbit/s, a tenth of a gigabit uplink; the
-    /// search for the knee finds a narrower one. It lets 8,000 machines a second be read that need a login first, as after
-    /// a takeover.
+    /// Limit of estimated datagrams or segments per second. 100,000 small packets are 100 Mbit/s, a
+    /// tenth of a gigabit uplink; the adaptive limit handles slower links. It allows 8,000 reads
+    /// with a login per second, as needed after a takeover.
     pub packets_per_second: u64,
-    /// Packets that may leave after a pause before the rate counts: one second's worth, which a takeover needs. What is in
-    /// flight is bounded by the search for the knee.
+    /// The burst size of the token bucket: one second's worth, which a takeover needs. The adaptive
+    /// limit still bounds the calls in flight.
     pub packets_burst: u64,
-    /// Packets of a conversation within a session: question and answer.
+    /// Packets of a call within a BMC session: request and response.
     pub packets_warm: u64,
-    /// Packets of a conversation that has to log in first: RMCP+ takes ten (capabilities, open session, RAKP 1 to 4,
-    /// privilege) and two for the question.
+    /// Packets of a call that has to log in first: ten for RMCP+ (capabilities, open session, RAKP
+    /// 1 to 4, privilege) and two for the call itself.
     pub packets_cold: u64,
-    /// How long after an answer the session at the BMC is used again. It lives for 60 s (IPMI 2.0 §6.12.15), and our client ends it
-    /// ten seconds before.
+    /// How long after a response the BMC session is reused. It expires after 60 s (IPMI 2.0
+    /// §6.12.15), and our client ends it ten seconds earlier.
     pub warm_for: Duration,
     /// Least time between the end of one power command and the next one at the same IPMI BMC
     /// (`[ipmi]min_command_interval`, Ironic's default).
     pub write_interval: Duration,
-    /// Least time between the end of a read and the next conversation at the same IPMI BMC. Ironic spaces reads as well, since each is a
-    /// new process and a new session; our sessions are warm, so reads need no pause.
+    /// Least time between the end of a read and the next call to the same IPMI BMC. Ironic spaces
+    /// reads as well, since each is a new process and a new session; baton reuses sessions, so
+    /// reads need no pause.
     pub read_interval: Duration,
-    /// Budget of a read at a BMC of which nothing is known yet. Whoever waits for it, mostly to enroll the machine, is given
-    /// [`FIRST_CONTACT`] times as much.
+    /// The timeout of a read at a BMC without a measured round-trip time. A user's job, mostly an
+    /// enrollment, gets [`FIRST_CONTACT`] times as much.
     pub read_timeout_initial: Duration,
-    /// No learned budget of a read is below: room for three retransmissions.
+    /// The lowest learned timeout of a read; allows for three retransmissions.
     pub read_timeout_min: Duration,
-    /// No budget of a read that begins with an IPMI login is below. A login whose packet was lost starts over after two seconds,
-    /// and may do so twice.
+    /// The lowest timeout of a read that begins with an IPMI login. A login whose packet was lost
+    /// starts over after two seconds, and may do so twice.
     pub login_timeout_min: Duration,
-    /// No learned budget of a read is above, or of twice that where a login comes first: slower is dead for power sync.
+    /// The highest learned timeout of a read, doubled if a login comes first. A slower BMC counts
+    /// as dead for power sync.
     pub read_timeout_max: Duration,
-    /// Budgets of power commands: some BMCs answer only once the machine has moved.
+    /// The lowest timeout of a command: some BMCs respond only after the power has changed.
     pub write_timeout_min: Duration,
-    /// See [`PoolSettings::write_timeout_min`].
+    /// The highest timeout of a command; see [`PoolSettings::write_timeout_min`].
     pub write_timeout_max: Duration,
-    /// Budget of a call for which the BMC has to work, or that takes many requests: virtual media, BIOS settings, an inspection. Ironic
-    /// gives each single request 60 s, and a machine with 40 drives takes 150 requests.
+    /// The timeout of a call that is slow in the BMC or takes many requests: virtual media, BIOS
+    /// settings, an inspection. Ironic gives each single request 60 s, and a machine with 40 drives
+    /// takes 150 requests.
     pub walk_timeout: Duration,
-    /// Least budget of a probe at a BMC whose breaker is open; a BMC that is known to be slower has what it needs.
+    /// The lowest timeout of a probe through an open breaker. A BMC that is known to be slower gets
+    /// its learned timeout.
     pub probe_timeout: Duration,
-    /// With less than this left until its deadline a job is rejected and not started: it would prove nothing.
+    /// A job with less time than this until its deadline is rejected, because its timeout would be
+    /// meaningless.
     pub left_min: Duration,
-    /// Silences in a row that open the circuit breaker. Three, since with 5 % of datagrams lost a call of four
-    /// attempts fails in 1 of 160,000 and three in a row never.
+    /// Consecutive timeouts that open the circuit breaker. With 5 % of datagrams lost, a call of
+    /// four attempts fails in 1 of 160,000 cases, so three in a row are practically never caused by
+    /// loss.
     pub open_after: u32,
-    /// First pause of an open breaker; it doubles with every silent probe.
+    /// The first backoff of an open breaker; it doubles with every failed probe.
     pub probe_backoff_min: Duration,
-    /// Longest pause of an open breaker: a BMC that came back is seen within this, and it stays under Ironic's
-    /// `power_failure_recovery_interval` of 300 s, so that a recovery read is always a real one.
+    /// The longest backoff of an open breaker, and so the longest time to notice a recovered BMC.
+    /// It is below Ironic's `power_failure_recovery_interval` of 300 s, so a recovery read always
+    /// reaches the BMC.
     pub probe_backoff_max: Duration,
     /// Least time between users' probes through an open breaker.
     pub user_probe_interval: Duration,
-    /// How long an auth breaker stays open without new credentials. Common BMC lockouts last 5 to 10 minutes and
-    /// start again with every try.
+    /// How long an auth breaker stays open without new credentials. Common BMC lockouts last 5 to
+    /// 10 minutes and start again with every try.
     pub auth_backoff: Duration,
-    /// Pause after a "busy" without a time.
+    /// The pause after a "busy" response without `Retry-After`.
     pub busy_pause: Duration,
     /// Longest pause that a BMC may ask for.
     pub busy_pause_max: Duration,
-    /// One start in this many goes to a less urgent job, if one waits: under a flood of users' requests sync still
-    /// gets an eighth, which at 2,000 starts a second reads 100,000 nodes in 7 minutes.
+    /// The starvation guard: one start in this many goes to a less urgent job, if one waits. Under
+    /// a flood of users' requests, power sync still gets an eighth, which at 2,000 starts a second
+    /// reads 100,000 nodes in 7 minutes.
     pub guard_every: u64,
     /// What was learned about a BMC is dropped after this long without a job.
     pub forget_after: Duration,
@@ -144,8 +157,8 @@ impl Default for PoolSettings {
 }
 
 impl PoolSettings {
-    /// The same with every number in a range in which the pool makes progress: configuration is checked elsewhere, this
-    /// only keeps a slip from stopping the fleet.
+    /// Returns the settings clamped to ranges in which the pool makes progress. The configuration
+    /// is validated elsewhere; this only keeps a mistake from stopping the fleet.
     #[must_use]
     pub fn clamped(mut self) -> Self {
         self.limit_min = self.limit_min.max(1);

@@ -1,4 +1,4 @@
-//! What the pool counts and shows to operators: plain values, for the admin endpoint and the metrics.
+//! The pool's counters and statistics, for the admin endpoint and the metrics.
 
 use super::endpoint::BmcKey;
 use super::histogram::Histogram;
@@ -9,19 +9,20 @@ use std::time::Duration;
 
 /// Rows of the table of slowest BMCs.
 pub const SLOWEST_MAX: usize = 20;
-/// Rows of the list of BMCs that refused their credentials. A rotation gone wrong breaks thousands alike; a hundred tell.
+/// Limit of listed BMCs that refused their credentials. A failed password rotation affects
+/// thousands in the same way, so a hundred examples suffice.
 pub const AUTH_BROKEN_MAX: usize = 100;
 
 /// Counts since the start of the process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Jobs that came.
+    /// Jobs submitted.
     pub submitted: u64,
-    /// Jobs that left, by [`Priority::index`].
+    /// Jobs started, by [`Priority::index`].
     pub started: [u64; Priority::COUNT],
-    /// Calls that a BMC answered, refusals of the command included.
+    /// Calls that a BMC responded to, including rejected commands.
     pub answered: u64,
-    /// Calls without an answer or connection.
+    /// Calls without a response or connection.
     pub silent: u64,
     /// Calls that a BMC refused for their credentials.
     pub auth_refused: u64,
@@ -31,17 +32,17 @@ pub struct Counters {
     pub refused_silent: u64,
     /// Jobs rejected by an open auth breaker.
     pub refused_auth: u64,
-    /// Jobs rejected since the BMC had asked for patience.
+    /// Jobs rejected because the BMC had asked for a pause.
     pub refused_busy: u64,
     /// Jobs whose deadline came first.
     pub refused_late: u64,
     /// Jobs that did not fit into a queue.
     pub refused_full: u64,
-    /// Jobs of nodes that left.
+    /// Jobs of nodes that no longer use the BMC.
     pub refused_forgotten: u64,
     /// Writes held back since the lease was over.
     pub refused_lease: u64,
-    /// Calls that took so long that they gave up their place.
+    /// Calls that took so long that they were moved to the suspect lane.
     pub moved_late: u64,
     /// Calls whose outcome was lost.
     pub lost: u64,
@@ -74,17 +75,17 @@ impl Counters {
 /// The pool at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolStats {
-    /// Conversations allowed in flight with healthy BMCs, as the search for the knee has it now.
+    /// The current limit of concurrent calls to healthy BMCs.
     pub limit: usize,
-    /// Conversations in flight with healthy BMCs.
+    /// Calls in flight to healthy BMCs.
     pub in_flight: usize,
-    /// Conversations in flight with suspects.
+    /// Calls in flight in the suspect lane.
     pub suspects_in_flight: usize,
     /// Jobs waiting, by [`Priority::index`].
     pub waiting: [usize; Priority::COUNT],
     /// BMCs remembered.
     pub bmcs: usize,
-    /// BMCs whose last call was silent, the open breakers included.
+    /// BMCs that did not respond to their last call, including those with open breakers.
     pub silent: usize,
     /// Open circuit breakers.
     pub breakers_open: usize,
@@ -103,9 +104,9 @@ pub struct PoolStats {
 pub struct AuthBroken {
     /// The BMC.
     pub bmc: BmcKey,
-    /// The node that asked last.
+    /// The node that submitted the last job.
     pub node: NodeId,
-    /// For how long.
+    /// How long the BMC has been refusing the login.
     pub since: Duration,
     /// When one attempt will be made.
     pub retry_in: Duration,
@@ -118,7 +119,7 @@ pub struct AuthBroken {
 pub struct SlowBmc {
     /// The BMC.
     pub bmc: BmcKey,
-    /// The node that asked last.
+    /// The node that submitted the last job.
     pub node: NodeId,
     /// Its smoothed round trip.
     pub rtt: Duration,

@@ -23,7 +23,8 @@ fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// A read of BMC `bmc` in a block of a hundred, at the priority, with a minute to go.
+/// Returns a read of BMC `bmc` with this priority and a deadline in one minute. A block has 100
+/// BMCs.
 fn job(now: Mono, bmc: u64, priority: Priority) -> Job {
     Job {
         node: NodeId(Uuid::from_u128(u128::from(bmc))),
@@ -72,7 +73,7 @@ fn refused() -> BmcError {
     }
 }
 
-/// A pool with its clock and the effects not yet looked at.
+/// A pool with its clock and its unprocessed effects.
 struct Rig {
     pool: SyncPool<()>,
     now: Mono,
@@ -129,7 +130,7 @@ impl Rig {
         rejected.into_iter().filter_map(refusal).collect()
     }
 
-    /// Submits, expects it to start at once, and ends it.
+    /// Submits a job, expects it to start at once, and ends it.
     fn ask(&mut self, job: Job, outcome: Outcome<'_>) {
         let id = self.submit(job);
         assert_eq!(self.started(), [id]);

@@ -1,4 +1,5 @@
-//! The agent port: how something is done inside a machine, by the deploy agent in its ramdisk, or for it.
+//! The agent port: operations inside a machine, through the deploy agent in its ramdisk, or on its
+//! behalf.
 
 use super::BoxFuture;
 use crate::machine::{AgentCall, AgentFailure, Answer};
@@ -8,7 +9,8 @@ use std::sync::Arc;
 
 /// Access to the deploy agents of all machines.
 pub trait Agents: Send + Sync {
-    /// Has something done, or tells how it goes; see [`AgentCall`]. `node` says where the agent is and what it has to know.
+    /// Starts an operation or returns its progress; see [`AgentCall`]. `node` provides the agent's
+    /// address and the data that it needs.
     fn call(
         &self,
         node: Arc<NodeRecord>,
@@ -16,12 +18,13 @@ pub trait Agents: Send + Sync {
     ) -> BoxFuture<'static, Result<Answer, AgentFailure>>;
 }
 
-/// Takes config drives from users.
+/// Validates and stores the config drives of users.
 pub trait Drives: Send + Sync {
-    /// Whether a machine could get this config drive, as its user hands it in. The error is for him. Ends within a second.
+    /// Checks that a user's config drive is usable. The error is a message for the user. Ends
+    /// within a second.
     fn check(&self, drive: Value) -> BoxFuture<'static, Result<(), Box<str>>>;
 
-    /// What the record of `node` gets for a drive that was checked: the drive, or its address in an object store. Another attempt may
-    /// succeed after an error. Ends within a minute.
+    /// Returns the value to store in the record of `node` for a checked drive: the drive itself, or
+    /// its address in an object store. A retry may succeed after an error. Ends within a minute.
     fn keep(&self, node: Arc<NodeRecord>, drive: Value) -> BoxFuture<'_, Result<Value, Box<str>>>;
 }

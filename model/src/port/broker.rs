@@ -17,13 +17,14 @@ pub struct Message {
 
 /// Publishes messages. Whether to try again is decided by the caller.
 pub trait Broker: Send {
-    /// Connects if necessary, and publishes these in their order, within a bounded time. Returns how many of them the broker has
-    /// rejected; it has taken the others. After an error, which is a text for operators, any of them may have arrived.
+    /// Connects if necessary, and publishes the messages in order, within a bounded time. Returns
+    /// how many the broker rejected; it accepted the others. After an error, which is a text for
+    /// operators, any of them may have arrived.
     fn publish<'a>(&'a mut self, batch: &'a [Message]) -> BoxFuture<'a, Result<usize, String>>;
 }
 
 /// Makes notifications of periodic sensor readings. Implemented by `baton-api`.
 pub trait SensorSink: Send + Sync {
-    /// These sensors of a node were read at this time. It never waits.
+    /// Reports the sensors of a node that were read at `at`. Never blocks.
     fn sensed(&self, node: &Arc<NodeRecord>, at: WallMs, sensors: &[Sensor]);
 }

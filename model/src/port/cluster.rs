@@ -1,4 +1,5 @@
-//! The cluster port: how actors and the API change and read the replicated state. Implemented by `baton-cluster`.
+//! The cluster port: how actors and the API change and read the replicated state. Implemented by
+//! `baton-cluster`.
 
 use super::BoxFuture;
 use crate::command::{Command, Reply, Session};
@@ -8,16 +9,17 @@ use crate::state::Change;
 use serde::Serialize;
 use uuid::Uuid;
 
-/// Why a proposal or a read barrier gave no answer.
+/// The error of a proposal or a read barrier.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// It was certainly not applied: there is no leader to be reached, or the queue is full. Retry is safe.
+    /// It was certainly not applied: there is no leader to be reached, or the queue is full. Retry
+    /// is safe.
     #[error("the cluster cannot accept changes now: {reason}")]
     Unavailable {
         /// What is missing, such as `no leader` or `too many changes in progress`.
         reason: Box<str>,
     },
-    /// It may or may not have been applied: no answer came in time.
+    /// It may or may not have been applied: no response came in time.
     #[error("it is not known whether the change was made: {reason}")]
     Unknown {
         /// What was waited for.
@@ -25,18 +27,20 @@ pub enum ProposeError {
     },
 }
 
-/// Proposes commands from any member; the leader is found and retried inside, within a bounded time.
+/// Proposes commands from any member; the leader is found and retried inside, within a bounded
+/// time.
 pub trait Proposer: Send + Sync {
     /// Proposes `command` and waits until it is applied here, so that a read that follows sees it.
     fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>>;
 
-    /// Waits until everything that was committed before the call is applied here (a linearizable read barrier).
+    /// Waits until everything that was committed before the call is applied here (a linearizable
+    /// read barrier).
     fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>>;
 }
 
-/// Is told, in log order and without being able to delay it, what each applied entry touched. Implementations only
-/// note it and return: they are called on the state machine's own task. After a snapshot was installed, `reset` says
-/// that anything may have changed.
+/// Receives, in log order, the records that each applied entry changed. Implementations must only
+/// record them and return, because they are called on the state machine's own task. After a
+/// snapshot was installed, `reset` signals that anything may have changed.
 pub trait ChangeSink: Send + Sync {
     /// A proposal in the entry at `index` touched these records.
     fn applied(&self, index: LogIndex, changes: &[Change]);
@@ -44,16 +48,17 @@ pub trait ChangeSink: Send + Sync {
     /// The whole state was replaced.
     fn reset(&self, index: LogIndex);
 
-    /// Whether it has a use for [`ChangeSink::notify`]. If no sink has, no notifications are made.
+    /// Whether the sink uses [`ChangeSink::notify`]. If no sink does, no notifications are created.
     fn wants_notifications(&self) -> bool {
         false
     }
 
-    /// A proposal of this process caused this. No other conductor is told, and no later start of this one.
+    /// Receives a notification for a proposal of this process. Other conductors and later starts of
+    /// this one do not receive it.
     fn notify(&self, _: &Notification) {}
 }
 
-/// What a member is in the consensus, as far as the asked conductor knows.
+/// The Raft role of a member, as far as the reporting conductor knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberRole {
@@ -80,9 +85,11 @@ pub struct MemberReport {
     pub role: MemberRole,
     /// The last log index known to be on its disk. Only the leader knows it of others.
     pub matched: Option<LogIndex>,
-    /// Milliseconds since it was last heard of. The leader hears everybody all the time, the others hear mostly the leader.
+    /// Milliseconds since the last message from it. The leader gets messages from all members; the
+    /// others mostly from the leader.
     pub heard_ms: Option<u64>,
-    /// The feature level of its version, if it was ever heard. The leader hears all members.
+    /// The feature level of its version, if a message from it was ever received. The leader has it
+    /// for all members.
     #[serde(skip)]
     pub feature_level: Option<u32>,
 }
@@ -92,9 +99,9 @@ pub struct MemberReport {
 pub struct ClusterReport {
     /// The cluster's id.
     pub cluster: Uuid,
-    /// The member that was asked.
+    /// The member that made this report.
     pub me: ConductorId,
-    /// The leader, if it knows one and has heard it a moment ago.
+    /// The leader, if this member has had a recent message from one.
     pub leader: Option<ConductorId>,
     /// The term.
     pub term: u64,
@@ -108,7 +115,7 @@ pub struct ClusterReport {
     pub members: Vec<MemberReport>,
     /// Bytes that its store takes on disk.
     pub disk_bytes: Option<u64>,
-    /// A conductor of another cluster that takes this one for a member of its own.
+    /// A conductor of another cluster that treats this conductor as a member of that cluster.
     pub intruder: Option<Intruder>,
 }
 
@@ -123,7 +130,8 @@ pub struct Intruder {
     pub heard_ms: u64,
 }
 
-/// Tells operators how the cluster is. Implemented by `baton-cluster`; cheap, and never waits for a peer.
+/// Reports the status of the cluster to operators. Implemented by `baton-cluster`; cheap, and never
+/// waits for a peer.
 pub trait ClusterStatus: Send + Sync {
     /// The cluster as this member sees it now.
     fn report(&self) -> ClusterReport;
@@ -132,7 +140,7 @@ pub trait ClusterStatus: Send + Sync {
 /// Why an operator's change of the cluster was not made.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ChangeError {
-    /// It makes no sense, or is not safe. Trying again does not help.
+    /// The change is invalid or unsafe. A retry does not help.
     #[error("{0}")]
     Refused(Box<str>),
     /// The cluster could not be reached or did not confirm it in time; it may have been made.
@@ -143,22 +151,24 @@ pub enum ChangeError {
 /// The bytes of a backup, in parts.
 pub type BackupParts = Box<dyn Iterator<Item = Vec<u8>> + Send>;
 
-/// What operators do to the members of a cluster, from any of them. Implemented by `baton-cluster`.
+/// Membership operations for operators, available on any member. Implemented by `baton-cluster`.
 pub trait Members: Send + Sync {
     /// Removes a member for good: one that is down, or with `force` any.
     fn remove(&self, id: ConductorId, force: bool) -> BoxFuture<'_, Result<(), ChangeError>>;
 
-    /// Moves the leadership to this voter, or to the one that is readiest; who leads now.
+    /// Transfers leadership to this voter, or to the best candidate. Returns the new leader.
     fn transfer_leader(
         &self,
         to: Option<ConductorId>,
     ) -> BoxFuture<'_, Result<ConductorId, ChangeError>>;
 
-    /// The replicated state at one log entry. With `stale`, as this member knows it, without asking the others.
+    /// The replicated state at one log entry. With `stale`, as this member knows it, without asking
+    /// the others.
     fn backup(&self, stale: bool) -> BoxFuture<'_, Result<BackupParts, ChangeError>>;
 }
 
-/// Lets this conductor leave its cluster. Implemented by `baton-cluster`; whoever runs the process does the work.
+/// Lets this conductor leave its cluster. Implemented by `baton-cluster`; the code that runs the
+/// process performs the departure.
 pub trait Departure: Send + Sync {
     /// Begins: the process hands its nodes over, is removed from the cluster, and ends.
     ///
@@ -173,15 +183,16 @@ pub enum RenewError {
     /// The leader could not be reached, or could not prove that it still leads. Try again.
     #[error("the session was not renewed: {0}")]
     Unavailable(Box<str>),
-    /// The session was declared over. Its conductor has to begin a new life with a new incarnation.
+    /// The session has ended. Its conductor has to start a new one with a new incarnation.
     #[error("the session has expired, or this conductor has started a new one")]
     Over,
 }
 
-/// Keeps this conductor's session alive, and draws incarnations for its lives.
+/// Renews this conductor's session, and allocates incarnations for new sessions.
 pub trait Sessions: Send + Sync {
-    /// Renews the session at the leader. `Ok` means: a leader that proved its leadership with a majority *after* this
-    /// call began has noted the renewal, so the session lives for one period counted from when the call began.
+    /// Renews the session at the leader. `Ok` means that a leader which proved its leadership with
+    /// a majority *after* this call began has recorded the renewal. The session then lasts one
+    /// period from the start of the call.
     fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>>;
 
     /// A higher incarnation than any that this conductor ever had, durable before it is returned.

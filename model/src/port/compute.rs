@@ -1,5 +1,5 @@
-//! The compute port: how the compute service is told about power changes, and asked what it knows. The notifier is its
-//! only caller.
+//! The compute port: sends power events to Nova and reads the power states of servers. The notifier
+//! is its only caller.
 
 use super::BoxFuture;
 use crate::node::power::{PowerRequest, PowerState};
@@ -18,8 +18,8 @@ pub struct PowerUpdate {
     pub state: PowerState,
 }
 
-/// What the compute service said to one event of a batch, with its codes: 200 it took it, 400 the event is wrong, 404 it
-/// did not find the server, 422 the server is on no host. A batch that it took whole has a 200 for each.
+/// Nova's status code for one event of a batch: 200 accepted, 400 invalid event, 404 server not
+/// found, 422 server on no host. A batch that was accepted as a whole has a 200 for each event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ItemResult(pub u16);
 
@@ -33,24 +33,24 @@ pub enum ServerPower {
         /// A task state is set.
         busy: bool,
     },
-    /// It did not find the server.
+    /// Nova did not find the server.
     Gone,
 }
 
-/// What kept the service from answering.
+/// The reason why Nova is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// No connection.
     Unreachable,
-    /// No answer in time.
+    /// No response in time.
     Timeout,
-    /// The connection broke while the answer was awaited.
+    /// The connection broke before the response arrived.
     Reset,
-    /// Something else than an answer to the question came.
+    /// The response was malformed.
     Garbled,
     /// The identity service gave no token or no endpoint.
     Identity,
-    /// A status that says "not now".
+    /// An HTTP status that indicates a temporary failure.
     Status(u16),
 }
 
@@ -67,34 +67,36 @@ impl fmt::Display for Trouble {
     }
 }
 
-/// Why a whole batch got no answer. Every event of it is sent again: the service may or may not have seen them, and
-/// telling a state twice does no harm.
+/// The failure of a whole batch. All its events are sent again: Nova may or may not have seen them,
+/// and a duplicate does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ComputeError {
     /// It could not be reached or was busy (connection, time-out, 409, 429, 502, 503, 504).
     #[error("could not send power events to Nova: {reason}")]
     Unavailable {
-        /// What kind of trouble.
+        /// The kind of failure.
         trouble: Trouble,
-        /// The network's or service's words.
+        /// The error message of the network or of Nova.
         reason: Box<str>,
-        /// When to come back, if it said so (`Retry-After`).
+        /// The delay before a retry, if Nova sent one (`Retry-After`).
         retry_after: Option<Duration>,
     },
-    /// It failed on the request as a whole in a way that one of the events may have caused (400, 404, 413, 500).
+    /// It failed on the request as a whole in a way that one of the events may have caused (400,
+    /// 404, 413, 500).
     #[error("Nova rejected a batch of power events (HTTP {code}): {reason}")]
     Batch {
         /// The status.
         code: u16,
-        /// The service's words.
+        /// Nova's error message.
         reason: Box<str>,
     },
-    /// It refused the caller, fresh token included, or no token could be had; somebody has to look at `[nova]`.
+    /// Nova refused even a fresh token, or no token could be obtained. An operator has to check
+    /// `[nova]`.
     #[error("Nova refused the power events; check [nova]: {reason}")]
     Refused {
         /// The status, if one came.
         code: u16,
-        /// The service's words.
+        /// The service's error message.
         reason: Box<str>,
     },
     /// Nothing was sent: the right to send ended before the request could leave.
@@ -103,7 +105,7 @@ pub enum ComputeError {
 }
 
 impl ComputeError {
-    /// A word for statistics.
+    /// Returns a short label for statistics.
     #[must_use]
     pub fn label(&self) -> Cow<'static, str> {
         match self {
@@ -114,38 +116,42 @@ impl ComputeError {
     }
 }
 
-/// Whether the sender may still send; asked again right before a request leaves, after whatever was waited for.
+/// Checks whether the sender may still send. Called right before a request is sent, after any
+/// waiting.
 pub type MaySend<'a> = &'a (dyn Fn() -> bool + Send + Sync);
 
 /// Access to the compute service.
 pub trait Compute: Send + Sync {
-    /// Sends a batch in one request and returns one result per event, in order. Ends within a bounded time.
+    /// Sends a batch in one request and returns one result per event, in order. Ends within a
+    /// bounded time.
     fn power_update<'a>(
         &'a self,
         batch: &'a [PowerUpdate],
         may_send: MaySend<'a>,
     ) -> BoxFuture<'a, Result<Vec<ItemResult>, ComputeError>>;
 
-    /// Asks what the service records of these servers; one answer each, in order. Ends within a bounded time.
+    /// Reads Nova's power states of these servers; one result each, in order. Ends within a bounded
+    /// time.
     fn server_power<'a>(
         &'a self,
         servers: &'a [Uuid],
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>>;
 }
 
-/// What the rest of the process asks the notifier. Answers come from memory.
+/// Queries of the notifier, served from memory.
 pub trait Notifier: Send + Sync {
-    /// Whether `wish`, of the compute service, contradicts a change that it has not heard of.
+    /// Returns the change that Nova's `request` contradicts, if Nova has not processed its event
+    /// yet.
     fn contradiction(&self, instance: Uuid, wish: PowerRequest) -> Option<Contradiction>;
 
-    /// How sending goes, for operators; at most a second old.
+    /// Returns the delivery statistics for operators; at most a second old.
     fn stats(&self) -> OutboxStats;
 
     /// Whether a compute service is configured at all.
     fn is_sending(&self) -> bool;
 }
 
-/// A notifier that tells nobody: of a baton that stands alone, and of tests.
+/// A notifier that sends nothing, for a standalone baton and for tests.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Standalone;
 

@@ -1,4 +1,5 @@
-//! The two ends of a serial console on the conductor of a node: what users ask of it, and what its BMC session talks to.
+//! The interfaces of a serial console on the conductor of a node: requests of users, and the
+//! terminal that the BMC session connects to.
 
 use super::BoxFuture;
 use crate::console::Excerpt;
@@ -6,61 +7,64 @@ use crate::ids::{LogIndex, WallMs};
 use crate::machine::BmcError;
 use serde::{Deserialize, Serialize};
 
-/// Bytes that one request may type, and that may wait for the BMC: the line buffer of a Linux terminal.
+/// Bytes that one request may type, and that may wait for the BMC: the line buffer of a Linux
+/// terminal.
 pub const KEYS_MAX: usize = 4096;
 
-/// How far somebody has read.
+/// A reader's position in the console output.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Cursor {
-    /// Drawn anew for each tenant and on each conductor.
+    /// A random id of the stream, new for each tenant and on each conductor.
     pub stream: u64,
     /// The position in its history.
     pub position: u64,
 }
 
-/// What is asked of a console. Travels between conductors; append variants only.
+/// A request to a console. Sent between conductors; append variants only.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ConsoleRequest {
-    /// Where its TCP port is.
+    /// Return the URL of the console's TCP port.
     Url,
-    /// What was printed after the cursor; waits a few seconds for it. Without a cursor of this stream: the last screens.
+    /// Return the output after the cursor, waiting a few seconds for some. Without a cursor of this
+    /// stream, return the last screens.
     Read(Option<Cursor>),
     /// The kept lines that contain this text.
     Search(String),
-    /// Types.
+    /// Send keystrokes to the machine.
     Type {
         /// The stream that the user has seen. The keys reach no other one.
         stream: u64,
         /// May be a password.
         keys: Vec<u8>,
     },
-    /// From the conductor of the node to another one.
+    /// Update or read the copy of the history. Sent by the conductor of the node to another
+    /// conductor.
     Copy(CopyRequest),
-    /// Where the BMC's own viewer of a graphical console is.
+    /// Return the URL of the BMC's own viewer of a graphical console.
     Viewer,
 }
 
-/// What is asked of the copy of a history.
+/// A request to update or read the copy of a history.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CopyRequest {
     /// `tenant_since` of the node: no text passes from one tenant to another.
     pub tenant: LogIndex,
-    /// Where the history of the side that gets text ends.
+    /// The end position of the history on the receiving side of the text.
     pub position: u64,
-    /// What to add there. Without it, the answer has what follows.
+    /// The text to append at `position`. With `None`, the response has the text after `position`.
     pub add: Option<Excerpt>,
 }
 
-/// The answer to the [`ConsoleRequest`] of the same name.
+/// The response to the [`ConsoleRequest`] of the same name.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ConsoleAnswer {
     /// `tcp://host:port`, if this conductor opens ports.
     Url(Option<String>),
     /// What was printed.
     Read {
-        /// Filtered.
+        /// The output, filtered for terminals.
         text: String,
-        /// Where it ends.
+        /// The position after `text`.
         cursor: Cursor,
         /// Why there is no session with the BMC now.
         problem: Option<String>,
@@ -75,18 +79,18 @@ pub enum ConsoleAnswer {
     Viewer(Result<String, String>),
 }
 
-/// What the serial console of a machine is connected to.
+/// The receiver of a serial console's output and the source of its input.
 pub trait Terminal: Send + Sync {
-    /// The session has begun, or why there is none.
+    /// Reports that the session has begun, or why it could not.
     fn connected(&self, outcome: Result<(), &BmcError>);
 
     /// The BMC shows the screen of the machine at this URL.
     fn found_viewer(&self, _url: String) {}
 
-    /// The machine has printed this.
+    /// Receives output of the machine.
     fn printed(&self, bytes: &[u8]);
 
-    /// Waits for keys, and takes at most so many. Dropping the future loses none.
+    /// Waits for keystrokes, and returns at most `bytes_max`. Dropping the future loses none.
     fn typed(&self, bytes_max: usize) -> BoxFuture<'_, Vec<u8>>;
 
     /// Whether the console may be taken away from another session. A BMC has only one.

@@ -1,4 +1,5 @@
-//! The traits through which sibling crates meet. Implemented where the technology lives, joined in `src/wiring.rs`.
+//! The traits that connect the sibling crates. Each is implemented in the crate with the
+//! technology, and they are wired together in `src/wiring.rs`.
 
 pub mod agent;
 pub mod broker;
@@ -18,5 +19,5 @@ pub mod volume;
 use std::future::Future;
 use std::pin::Pin;
 
-/// A boxed future, so that ports stay object-safe without an async runtime in sight.
+/// A boxed future, which keeps the ports object-safe without a dependency on an async runtime.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

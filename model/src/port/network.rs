@@ -1,4 +1,4 @@
-//! The network port: how a machine gets into other networks than those of its cables. Implemented for OpenStack's network service
+//! The network port: moves a machine between networks. Implemented for OpenStack's network service
 //! (Neutron), which changes the switch ports.
 
 use super::BoxFuture;
@@ -24,7 +24,7 @@ pub struct Card {
 pub struct RamdiskNetwork {
     /// Name or id.
     pub network: Box<str>,
-    /// Who has named it.
+    /// The tenant on whose behalf the network is used.
     pub tenant: Tenant,
     /// Ids of its security groups.
     pub security_groups: Vec<Box<str>>,
@@ -47,12 +47,12 @@ pub struct Vif {
     pub is_wanted: bool,
 }
 
-/// What DHCP tells a machine that boots from the network.
+/// The DHCP options for a machine that boots from the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NetworkBoot {
     /// The URL of the first iPXE script.
     pub script: Box<str>,
-    /// The server where firmware without iPXE gets it: a host without brackets.
+    /// The server from which firmware without iPXE loads iPXE: a host without brackets.
     pub server: Box<str>,
     /// The file there.
     pub loader: Loader,
@@ -67,7 +67,7 @@ pub enum Loader {
     Http(Box<str>),
 }
 
-/// Where a machine is to be connected, whatever was before.
+/// The desired network connections of a machine, regardless of its current ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Connection {
     /// The machine.
@@ -76,7 +76,7 @@ pub struct Connection {
     pub ramdisk: Option<RamdiskNetwork>,
     /// The virtual interfaces of its instance.
     pub vifs: Vec<Vif>,
-    /// Whether the VIFs that are not wanted now will be, so that it fails now if one cannot be bound.
+    /// Whether to check now that the VIFs which are only wanted later can be bound.
     pub checks_vifs: bool,
     /// Whether it also leaves networks that no record names (any more).
     pub leaves_all: bool,
@@ -91,14 +91,15 @@ pub type IsNode<'a> = &'a (dyn Fn(NodeId) -> bool + Send + Sync);
 
 /// A service that connects machines. Each call ends within a bounded time.
 pub trait Networks: Send + Sync {
-    /// Makes it so; what is so already is left alone, and so is what another node uses.
+    /// Establishes the desired connections. Idempotent, and leaves alone what another node uses.
     fn connect<'a>(
         &'a self,
         wish: Connection,
         is_node: IsNode<'a>,
     ) -> BoxFuture<'a, Result<(), AgentFailure>>;
 
-    /// The physical networks in which a VIF can be used; none if any will do. Fails if it is not for this tenant.
+    /// The physical networks in which a VIF can be used; none if any will do. Fails if it is not
+    /// for this tenant.
     fn find_vif(
         &self,
         vif: Box<str>,

@@ -1,5 +1,5 @@
-//! The node port: requests for work that the owner of a node does. Implemented by the node actors for nodes owned
-//! here, and by the router in `src` that forwards to the owner.
+//! The node port: requests for work that the owner of a node does. Implemented by the node actors
+//! for nodes owned here, and by the router in `src` that forwards to the owner.
 
 use super::BoxFuture;
 use super::console::{ConsoleAnswer, ConsoleRequest};
@@ -17,16 +17,16 @@ use crate::node::record::RefusedLogin;
 use crate::pool::{Failure, PoolRefusal};
 use serde::{Deserialize, Serialize};
 
-/// Work that is asked of a node's owner. Travels between conductors; append variants only.
+/// A request to a node's owner. Sent between conductors; append variants only.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum NodeRequest {
     /// `PUT …/states/power`; checked by the API for everything that needs no lock.
     Power {
-        /// What is wanted.
+        /// The requested power change.
         request: PowerRequest,
         /// Caller's timeout in seconds.
         timeout_s: Option<u32>,
-        /// Who wants it.
+        /// The origin of the request.
         caller: Caller,
     },
     /// `PUT …/states/provision`.
@@ -40,14 +40,15 @@ pub enum NodeRequest {
     Command(BmcCommand),
     /// Read the power state now, outside the schedule (admin endpoint).
     SyncNow,
-    /// What the owner knows beyond the record.
+    /// Return the owner's in-memory state of the node.
     Inspect,
-    /// Ask the machine something; waits for no lock.
+    /// Make a call to the machine, without waiting for the lock.
     Ask(Call),
-    /// The deploy agent calls.
+    /// A heartbeat of the deploy agent.
     Heartbeat(Heartbeat),
-    /// Something was seen of the machine while it boots or is written to, such as `10.0.0.5 fetched the image: 40 %`. It replaces
-    /// what was told before with the same words in front of the colon.
+    /// A progress message while the machine boots or is written to, such as
+    /// `10.0.0.5 fetched the image: 40 %`. It replaces an earlier message with the same text before
+    /// the colon.
     Seen(Box<str>),
     /// Connect a running instance to the networks of its VIFs.
     #[serde(serialize_with = "Since::<2>::variant")]
@@ -64,26 +65,26 @@ pub enum NodeRequest {
     Probe(bool),
 }
 
-/// The owner's answer to a request.
+/// The owner's response to a request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum NodeAnswer {
     /// The intent is in the log (or nothing had to be done): 202.
     Accepted,
     /// The work is done: 204.
     Done,
-    /// Answer to [`NodeRequest::Inspect`].
+    /// Response to [`NodeRequest::Inspect`].
     Live(NodeLive),
-    /// Answer to [`NodeRequest::Ask`].
+    /// Response to [`NodeRequest::Ask`].
     Machine(Box<Answer>),
-    /// Answer to [`NodeRequest::Console`].
+    /// Response to [`NodeRequest::Console`].
     #[serde(serialize_with = "Since::<2>::variant")]
     Console(ConsoleAnswer),
-    /// Answer to [`NodeRequest::Probe`].
+    /// Response to [`NodeRequest::Probe`].
     #[serde(serialize_with = "Since::<3>::variant")]
     Probed(Reach),
 }
 
-/// What a conductor finds when it tries a BMC for another one.
+/// The result of probing a BMC on behalf of another conductor.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum Reach {
     /// It could not make the call.
@@ -98,7 +99,7 @@ pub enum Reach {
 }
 
 impl Reach {
-    /// What the outcome of the call means.
+    /// Classifies the outcome of the call.
     #[must_use]
     pub fn of(outcome: &Result<Answer, Failure>) -> Self {
         match outcome {
@@ -116,7 +117,7 @@ impl Reach {
     }
 }
 
-/// What only the owner knows: the freshness of the record.
+/// The state of a node that exists only in its owner's memory, such as the age of the last read.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct NodeLive {
     /// When the recorded power state was last confirmed by the BMC.
@@ -135,14 +136,14 @@ pub struct NodeLive {
     pub bmc_error: Option<Box<str>>,
     /// Round-trip time of the last read, in microseconds.
     pub rtt_us: Option<u64>,
-    /// What was done and seen last, the oldest first.
+    /// The recent actions and observations, the oldest first.
     pub timeline: Vec<(WallMs, Box<str>)>,
 }
 
-/// How entries of a node's timeline begin that have lines of its machine's console.
+/// The prefix of timeline entries with console output.
 pub const PRINTS: &str = "the machine prints";
 
-/// How entries of a node's timeline begin that tell why its work has failed.
+/// The prefix of timeline entries with the reason for failed work.
 pub const FAILED: &str = "failed";
 
 /// Work on a node that has ended, as its owner saw it.
@@ -158,7 +159,7 @@ pub struct EndedWork {
     pub since: WallMs,
     /// When it ended.
     pub until: WallMs,
-    /// What was done and seen meanwhile, the oldest first.
+    /// The timeline of the work, the oldest entry first.
     pub seen: Vec<(WallMs, Box<str>)>,
 }
 
@@ -168,10 +169,10 @@ pub enum NodeError {
     /// A rule of the API.
     #[error(transparent)]
     Refused(#[from] Refused),
-    /// This conductor does not own the node (any more); ask this one, if it is known.
+    /// This conductor does not own the node (any more). Contains the owner, if it is known.
     #[error("the node is managed by another conductor")]
     NotOwner(Option<ConductorId>),
-    /// Nobody can take it now; come back. 503 with `Retry-After`.
+    /// No conductor can handle the request now; retry later. 503 with `Retry-After`.
     #[error("{reason}")]
     Unavailable {
         /// What is missing.
@@ -183,7 +184,7 @@ pub enum NodeError {
 
 /// Takes requests for nodes.
 pub trait NodeGateway: Send + Sync {
-    /// Hands `request` to the owner of `node` and waits for its answer.
+    /// Sends `request` to the owner of `node` and waits for its response.
     fn request(
         &self,
         node: NodeId,

@@ -1,5 +1,5 @@
-//! The peer port: what conductors ask each other beside what the cluster itself needs. `baton-cluster` carries the questions,
-//! `baton-actors` asks and answers them.
+//! The peer port: requests between conductors that are not part of Raft. `baton-cluster` transports
+//! them; `baton-actors` sends and handles them.
 
 use super::BoxFuture;
 use super::node::{NodeAnswer, NodeError, NodeRequest};
@@ -9,39 +9,40 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A request for a node on its way to the node's owner.
+/// A request that is forwarded to the owner of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forwarded {
     /// The node.
     pub node: NodeId,
     /// The request's id; the owner carries out each id once.
     pub id: RequestId,
-    /// What is wanted.
+    /// The request itself.
     pub request: NodeRequest,
-    /// The node as whoever asks has seen it. An owner that is behind would judge by an older one.
+    /// The revision of the node that the sender has seen. An owner that lags behind would otherwise
+    /// decide on an older record.
     pub seen: Revision,
 }
 
-/// Why another conductor gave no answer.
+/// The error of a request to another conductor.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The peer has not seen the request: trying again is safe.
     #[error("the request was not sent: {reason}")]
     NotSent {
-        /// Why.
+        /// The cause of the failure.
         reason: String,
     },
     /// The peer may have acted on it.
     #[error("no response: {reason}")]
     Unknown {
-        /// Why.
+        /// The cause of the failure.
         reason: String,
     },
 }
 
-/// Asks other conductors. Each answer may take as long as `limit`.
+/// Sends requests to other conductors. `limit` is the timeout of each request.
 pub trait Peers: Send + Sync {
-    /// Hands a request to the conductor `to`, which owns the node, and waits for its answer.
+    /// Forwards a request to the conductor `to`, which owns the node, and waits for its response.
     fn forward(
         &self,
         to: ConductorId,
@@ -49,7 +50,7 @@ pub trait Peers: Send + Sync {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Result<NodeAnswer, NodeError>, CallError>>;
 
-    /// Asks for the power report of the conductor `of`, with so many rows of the worst.
+    /// Requests the power report of the conductor `of`, with its `worst` stalest nodes.
     fn power_report(
         &self,
         of: ConductorId,
@@ -57,11 +58,12 @@ pub trait Peers: Send + Sync {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Told, CallError>>;
 
-    /// Sets who answers here. Until then others are told that this conductor is starting. The first stands.
+    /// Sets the handler for incoming requests; only the first call has an effect. Until then, peers
+    /// get the response that this conductor is starting.
     fn answer_with(&self, answers: Arc<dyn PeerAnswers>);
 }
 
-/// Answers other conductors. The asking one may have given up by then.
+/// Handles requests of other conductors. The caller may have timed out already.
 pub trait PeerAnswers: Send + Sync {
     /// Takes a request for a node that is owned here.
     fn forwarded(&self, request: Forwarded) -> BoxFuture<'_, Result<NodeAnswer, NodeError>>;

@@ -1,5 +1,5 @@
-//! The power port: how operators learn how fresh and how sound the conductors' knowledge of the BMCs is. Implemented by
-//! `baton-actors`.
+//! The power port: reports to operators on the freshness of power states and the health of BMC
+//! connections. Implemented by `baton-actors`.
 
 use super::BoxFuture;
 use crate::freshness::FreshnessReport;
@@ -8,33 +8,33 @@ use crate::machine::{SensorCounts, SensorDigest};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// What one conductor tells.
+/// The power report of one conductor.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct PowerReport {
-    /// Its nodes.
+    /// The freshness of its nodes.
     pub freshness: FreshnessReport,
-    /// Its BMCs.
+    /// The statistics of its sync pool.
     pub pool: PoolReport,
 }
 
 /// A conductor's sync pool.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct PoolReport {
-    /// Conversations that it allows in flight with healthy BMCs now.
+    /// The current limit of concurrent calls to healthy BMCs.
     pub limit: u64,
-    /// Conversations in flight, with healthy BMCs and with suspects.
+    /// Calls in flight, in the healthy lane and in the suspect lane.
     pub in_flight: [u64; 2],
     /// Jobs waiting, by priority: users, recovery, sync.
     pub waiting: [u64; 3],
     /// BMCs remembered.
     pub bmcs: u64,
-    /// BMCs whose last call was silent.
+    /// BMCs that did not respond to their last call.
     pub silent: u64,
-    /// Of those, open circuit breakers.
+    /// The number of open circuit breakers.
     pub breakers_open: u64,
     /// Open auth breakers, all of them.
     pub auth_broken_total: u64,
-    /// The first of them.
+    /// The first BMCs with an open auth breaker.
     pub auth_broken: Vec<RefusedBmc>,
     /// The slowest BMCs, slowest first.
     pub slowest: Vec<SlowNode>,
@@ -43,9 +43,9 @@ pub struct PoolReport {
 /// A BMC that refuses the login and is left alone.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RefusedBmc {
-    /// The node that asked last.
+    /// The node that submitted the last job.
     pub node: NodeId,
-    /// For how long.
+    /// How long the BMC has been refusing the login.
     pub since_ms: u64,
     /// When one attempt will be made.
     pub retry_in_ms: u64,
@@ -56,21 +56,22 @@ pub struct RefusedBmc {
 /// A slow BMC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SlowNode {
-    /// The node that asked last.
+    /// The node that submitted the last job.
     pub node: NodeId,
     /// The BMC's smoothed round trip in microseconds.
     pub rtt_us: u64,
 }
 
-/// What became of asking one conductor.
+/// The power report of one conductor, or the reason why there is none.
 pub type Told = Result<PowerReport, Box<str>>;
 
-/// Tells how fresh and sound the knowledge of power states is.
+/// Reports on power sync and sensor reads.
 pub trait PowerReports: Send + Sync {
     /// Past this age a power state counts as stale.
     fn stale_after(&self) -> Duration;
 
-    /// The freshness of the nodes owned here, with so many rows of the worst. Cheap; asks nobody.
+    /// Returns the freshness of the nodes owned here, with the `worst` stalest ones. Cheap, and
+    /// local.
     fn here(&self, worst: usize) -> FreshnessReport;
 
     /// How many machines power sync has switched since this process started.
@@ -79,10 +80,10 @@ pub trait PowerReports: Send + Sync {
     /// The last readings of each node owned here whose sensors are read periodically.
     fn sensors(&self) -> Vec<SensorDigest>;
 
-    /// What reads of sensors have brought since this process started.
+    /// Returns the counters of sensor reads since this process started.
     fn sensor_counts(&self) -> SensorCounts;
 
-    /// The reports of all conductors that are not down, each with so many rows. One that does not answer within some seconds
-    /// tells why.
+    /// Returns the reports of all conductors that are not down, each with its `worst` stalest
+    /// nodes. A conductor that does not respond within a few seconds gets an error instead.
     fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, Told)>>;
 }

@@ -1,9 +1,9 @@
-//! The service port: how baton gets into a service of OpenStack that it uses, such as Glance.
+//! The service port: authentication at an OpenStack service that baton uses, such as Glance.
 
 use super::BoxFuture;
 use crate::secret::Secret;
 
-/// Where a service is, and by what it lets baton in.
+/// The address of a service, and the token for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
     /// Its address, as the catalog or the configuration has it.
@@ -20,13 +20,13 @@ pub struct Access {
 pub struct NoAccess {
     /// What went wrong.
     pub text: Box<str>,
-    /// Whether another attempt may succeed.
+    /// Whether the failure is transient, so that a retry may succeed.
     pub is_passing: bool,
 }
 
 /// A login at one service.
 pub trait Service: Send + Sync {
-    /// An access that is good for now. `refused` is one that the service did not accept although it had not ended. Ends within a
-    /// bounded time.
+    /// Returns a currently valid access. `refused` is an earlier one that the service rejected
+    /// before its expiry. Ends within a bounded time.
     fn access(&self, refused: Option<Access>) -> BoxFuture<'_, Result<Access, NoAccess>>;
 }

@@ -1,15 +1,16 @@
-//! What a conductor cannot do without.
+//! Supervises the tasks that a conductor cannot run without.
 //!
-//! If the sync pool or the task that watches sessions ended alone, the process would go on renewing its session, and nobody
-//! would take over the nodes that it no longer looks after. So everything that must live is run by [`Vitals::keep`], which
-//! reports its end, and the process exits. The cluster gives its nodes to others within a second.
+//! If the sync pool or the task that watches sessions ended alone, the process would keep renewing
+//! its session, and no other conductor would take over its neglected nodes. So every vital task
+//! runs inside [`Vitals::keep`], which reports its end, and the process exits. The cluster gives
+//! its nodes to others within a second.
 
 use crate::planted::planted;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Hears of the end of what must live. Clones are the same.
+/// Reports the end of vital tasks. Clones share their state.
 #[derive(Clone)]
 pub struct Vitals(Arc<Inner>);
 
@@ -19,7 +20,7 @@ struct Inner {
 }
 
 impl Vitals {
-    /// Each end is told to `report`, which makes the process exit.
+    /// Creates a supervisor that passes each end to `report`, which makes the process exit.
     #[must_use]
     pub fn new(report: impl Fn(String) + Send + Sync + 'static) -> Self {
         Self(Arc::new(Inner {
@@ -28,12 +29,12 @@ impl Vitals {
         }))
     }
 
-    /// The process stops: from now on everything may end.
+    /// Marks the process as stopping: from now on, tasks may end without a report.
     pub fn stopping(&self) {
         self.0.stopping.store(true, Ordering::Relaxed);
     }
 
-    /// Runs `life`, and reports if it returns or panics. It may be dropped.
+    /// Runs `task`, and reports if it returns or panics. Dropping the future is not reported.
     pub fn keep<F>(&self, what: &'static str, life: F) -> impl Future<Output = ()> + use<F>
     where
         F: Future<Output = ()>,
@@ -50,7 +51,7 @@ impl Vitals {
     }
 }
 
-/// Sees a panic from inside: it is dropped while the thread unwinds.
+/// Detects a panic of the task by being dropped while the thread unwinds.
 struct Watch {
     what: &'static str,
     vitals: Vitals,

@@ -1,4 +1,5 @@
-//! The volume port: how a machine gets access to remote disks. Implemented for OpenStack's block storage service (Cinder).
+//! The volume port: how a machine gets access to remote disks. Implemented for OpenStack's block
+//! storage service (Cinder).
 
 use super::BoxFuture;
 use crate::ids::NodeId;
@@ -7,16 +8,16 @@ use crate::machine::{AgentFailure, Tenant};
 use crate::secret::Secret;
 use std::collections::BTreeMap;
 
-/// Which volumes a machine is to reach, whatever was before.
+/// The desired volume attachments of a machine, regardless of its current ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attachments {
     /// The machine.
     pub node: NodeId,
     /// Its instance.
     pub instance: Option<uuid::Uuid>,
-    /// By what the storage knows it, such as `initiator`.
+    /// The identifiers of the machine for the storage, such as `initiator`.
     pub connector: Json,
-    /// The ids of the volumes, each with who has named it.
+    /// The ids of the volumes, each with the tenant on whose behalf it is used.
     pub volumes: Vec<(Box<str>, Tenant)>,
 }
 
@@ -25,7 +26,8 @@ pub type Exports = BTreeMap<Box<str>, Secret<Json>>;
 
 /// A service that gives machines access to volumes. Each call ends within a bounded time.
 pub trait Volumes: Send + Sync {
-    /// Makes it so. What Nova has attached for the instance is left to Nova.
+    /// Establishes the desired attachments. Those that Nova has made for the instance are left to
+    /// Nova.
     fn attach(&self, wish: Attachments) -> BoxFuture<'_, Result<(), AgentFailure>>;
 
     /// How the machine reaches what was attached for it by [`Volumes::attach`].

@@ -8,7 +8,7 @@ use crate::node::record::NodeRecord;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// A place in the queue of a rack.
+/// A position in the start queue of a rack: rack, log serial and node.
 type Place = (Box<str>, u64, NodeId);
 
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
@@ -17,7 +17,8 @@ pub(super) struct PowerIndex {
     braked: BTreeSet<NodeId>,
 }
 
-/// A node that is locked for other work keeps its serial, and does not block the queue meanwhile.
+/// Returns the node's position in its rack's queue. A node that is locked for other work keeps its
+/// serial, but does not block the queue meanwhile.
 fn place_of(node: &NodeRecord) -> Option<Place> {
     let queued = node.queued.as_ref().filter(|_| !node.is_locked())?;
     Some((queued.rack.clone()?, queued.serial, node.id))
@@ -46,7 +47,7 @@ impl ClusterState {
         !self.power.braked.is_empty()
     }
 
-    /// The turn of the node's queued power change; `None` if it has none, or is locked.
+    /// Returns the status of the node's queued power change; `None` if it has none, or is locked.
     #[must_use]
     pub fn turn_of(&self, node: &NodeRecord) -> Option<Turn> {
         let queued = node.queued.as_ref().filter(|_| !node.is_locked())?;

@@ -43,7 +43,7 @@ fn a_drain_holds_for_the_name_through_restarts_and_a_lost_disk_until_it_is_taken
     };
     log.up(next, "two");
     assert_eq!(log.status(2), Some(ConductorStatus::Draining));
-    // A lost disk: another member of that name, the old record still there or not.
+    // A lost disk: a new member has the same host name, with or without the old record.
     log.run(Command::ConductorDown(next));
     let reborn = Session {
         conductor: ConductorId(9),
@@ -53,7 +53,7 @@ fn a_drain_holds_for_the_name_through_restarts_and_a_lost_disk_until_it_is_taken
     log.run(Command::ConductorRemove(TWO.conductor));
     assert_eq!(log.status(9), Some(ConductorStatus::Draining));
     assert_eq!(log.state.owner(log.get(node)), Some(ONE.conductor));
-    // Down while it is taken back.
+    // The drain order is withdrawn while the conductor is down.
     log.run(Command::ConductorDown(reborn));
     log.run(order("two", false));
     assert_eq!(log.status(9), Some(ConductorStatus::Down));
@@ -73,7 +73,8 @@ fn an_order_reaches_the_living_and_never_calls_back_one_that_stops() {
     assert_eq!(log.status(1), Some(ConductorStatus::Draining));
     log.run(order("one", false));
     assert_eq!(log.status(1), Some(ConductorStatus::Up));
-    // SIGTERM drains by itself, and neither an order that was never given nor a new group calls it back.
+    // SIGTERM drains the conductor. Neither withdrawing an order that was never given nor
+    // registering again undoes that.
     log.run(Command::ConductorDraining(ONE));
     log.run(order("one", false));
     assert_eq!(log.status(1), Some(ConductorStatus::Draining));

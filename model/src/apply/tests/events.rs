@@ -1,4 +1,4 @@
-//! Tests of what commands do to compute events.
+//! Tests of the commands that change power events.
 
 use super::*;
 use crate::command::{ClaimEvents, DecideDeadLetters, Decision};
@@ -77,7 +77,8 @@ fn a_newer_event_keeps_the_sender_that_may_have_the_older_one_under_way() {
     assert_eq!(event(&log).sender, next, "nothing is under way any more");
 }
 
-/// A former sender was paused, hears late that its request was taken, and says so. By then its successor has sent the event too.
+/// A previous sender was paused, and reports late that Nova accepted its request. By then its
+/// successor has sent the event too.
 #[test]
 fn a_newer_event_waits_for_the_sender_although_another_one_has_told_the_older() {
     let (mut log, node) = with_event();
@@ -147,7 +148,7 @@ fn the_record_of_an_event_goes_with_its_instance_once_nothing_waits() {
     log.act(node, ONE, vec![NodeChange::ForgetInstance]);
     assert_eq!(log.state.event_of(INSTANCE), None);
 
-    // An event of a former instance goes with its node, since nobody could send it.
+    // An event of a removed instance is deleted with its node, since no conductor could send it.
     let (mut log, node) = with_event();
     log.act(node, ONE, vec![NodeChange::ForgetInstance]);
     log.run(Command::NodeDelete(DeleteNode {
@@ -219,13 +220,14 @@ fn the_compute_service_expects_what_its_deployments_do_and_not_what_service_step
         log.act(node, ONE, vec![end]);
         assert_eq!(log.get(node).provision_state, to);
         assert_eq!(is_expected(&log.state, &event(&log)), expected, "{from}");
-        // What comes later is news again.
+        // A later change is unexpected again.
         log.act(node, ONE, vec![power(PowerState::Off)]);
         assert!(!is_expected(&log.state, &event(&log)));
     }
 }
 
-/// Otherwise it takes the new state from its own look at the machine, forces the old one, and ignores the event.
+/// Otherwise Nova would read the new state from the machine, enforce the old one, and ignore the
+/// event.
 #[test]
 fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change() {
     let mut log = Log::new();
@@ -234,7 +236,8 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
         record.power_state = Some(PowerState::Off);
     });
     let believes = |log: &Log| believed(&log.state, &event(log));
-    // An older version that takes over would not know.
+    // At feature level 1, the previous state is not stored, because an older version could not use
+    // it.
     log.act(node, ONE, vec![power(PowerState::On)]);
     assert_eq!(believes(&log), None);
     done(&mut log, EventOutcome::Told(Told::Confirmed));
@@ -242,7 +245,7 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
 
     log.act(node, ONE, vec![power(PowerState::Off)]);
     assert_eq!(believes(&log), Some(PowerState::On));
-    // Two changes of which it has not heard are none.
+    // Two undelivered changes cancel out.
     log.act(node, ONE, vec![power(PowerState::On)]);
     assert_eq!(believes(&log), Some(PowerState::On));
     log.act(node, ONE, vec![power(PowerState::Off)]);
@@ -250,7 +253,7 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
     done(&mut log, EventOutcome::Told(Told::Confirmed));
     assert_eq!(believes(&log), None);
 
-    // What it has asked for itself it knows.
+    // A change that Nova requested itself is not hidden from it.
     let by_compute = NodeChange::Power {
         state: Some(PowerState::On),
         cause: PowerCause::Compute,

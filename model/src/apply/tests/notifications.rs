@@ -3,7 +3,8 @@
 use super::*;
 use crate::notification::{Notification, Subject, apply_with_notifications};
 
-/// Each notification of the proposal with this number, with the provision state that it shows.
+/// Applies a proposal with this `seq`, and returns each notification with the provision state that
+/// it shows.
 fn told(log: &mut Log, seq: u64, command: Command) -> Vec<String> {
     log.index += 1;
     let id = ProposalId {

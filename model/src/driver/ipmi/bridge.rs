@@ -1,4 +1,5 @@
-//! Where a machine's controller is behind a BMC (IPMI 2.0 §6.13). A value that could mean another machine is refused.
+//! The route to a machine's controller behind a BMC (IPMI 2.0 §6.13). A value that could address
+//! another machine is refused.
 
 use super::shown;
 use crate::driver::{DriverInfoError, python};
@@ -11,19 +12,19 @@ const BMC: Hop = Hop {
     address: 0x20,
 };
 
-/// A controller on a bus of the one before it.
+/// A controller, addressed on a bus of the previous controller in the route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Hop {
     /// The bus, 0 to 15.
     pub channel: u8,
-    /// The address there.
+    /// The controller's address on that bus.
     pub address: u8,
 }
 
-/// The way of bridged requests.
+/// The route of bridged requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Bridge {
-    /// The address that answers are sent to.
+    /// The address that responses are sent to.
     pub local: u8,
     /// The controller in between, with dual bridging.
     pub transit: Option<Hop>,
@@ -32,7 +33,8 @@ pub struct Bridge {
 }
 
 impl Bridge {
-    /// `None` if the way leads to the BMC itself, so that one machine has one description.
+    /// Returns `None` if the route leads to the BMC itself, so that each machine has only one
+    /// representation.
     pub(super) fn parse(
         info: &Map<String, Value>,
         is_dual: bool,
@@ -50,7 +52,7 @@ impl Bridge {
             );
             Ok(Hop {
                 channel: read(&channel, "a channel from 0 to 15", |n| *n <= 15)?,
-                // 0 is the broadcast address, and the lowest bit is no part of an address on the bus.
+                // 0 is the broadcast address, and the lowest bit is not part of a bus address.
                 address: read(&address, "an even address from 0x02 to 0xfe", |n| {
                     *n != 0 && n.is_multiple_of(2)
                 })?,

@@ -1,4 +1,5 @@
-//! Generated templates: what a machine reports is inserted as it is, and changes nothing around it.
+//! Property tests of templates: reported values are inserted literally and do not affect the
+//! surrounding text.
 
 use super::{INSERTED_BYTES_MAX, fill, fill_url};
 use proptest::collection::vec;
@@ -8,7 +9,7 @@ use std::cell::Cell;
 
 /// Text that looks like the syntax of templates and of URLs.
 const REPORTED: &str = "(\\{node\\.name\\}|[{}/?&=#%. aä]){0,5}";
-/// The ways to write one place.
+/// The ways to write one placeholder.
 const PLACE: &str = "\\{inventory(\\.disks|\\[disks\\])(\\.0|\\[0\\])\\}";
 
 fn view(reported: &Value) -> Map<String, Value> {

@@ -31,7 +31,7 @@ fn the_compute_service_may_not_undo_what_it_has_not_heard_of() {
         "the window is over"
     );
 
-    // Told: a moment to record it, then the service may do as it likes.
+    // After the delivery, Nova gets a moment to record it. Then it may request any state.
     let told = OutboxEvent {
         in_doubt: false,
         status: EventStatus::Told {

@@ -1,4 +1,4 @@
-//! Events that go from one living conductor to another.
+//! Tests of the handover of events between live conductors.
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn see(outbox: &mut Outbox, now: Mono, event: &OutboxEvent, part: Part) {
     outbox.update(now, event.instance, Some(Seen { event, part }));
 }
 
-/// The event as the log has it once `sender` is named.
+/// Returns the event with `sender` as its recorded sender.
 fn of(sender: Session, event: &OutboxEvent) -> OutboxEvent {
     OutboxEvent {
         sender,
@@ -71,7 +71,7 @@ fn a_lost_answer_is_waited_out_before_the_event_goes() {
     assert_eq!(former.releases(after(70) + wait), [(one.instance, 1)]);
 }
 
-/// The next owner could send a newer event at once.
+/// Without this flag, the next owner could send a newer event at once.
 #[test]
 fn with_what_was_told_it_says_whether_an_older_request_may_arrive() {
     let one = event(1, 1, PowerState::On);
@@ -112,7 +112,7 @@ fn a_sender_that_never_hands_over_is_claimed_from_in_the_end_and_waited_out() {
         None
     );
     assert!(next.next_batch(START + wait * 2).is_some());
-    // Or it dies meanwhile.
+    // The sender may also die in the meantime.
     let mut next = Outbox::new(OutboxSettings::default());
     see(&mut next, START, &one, Part::Await);
     see(&mut next, after(5), &one, Part::Claim);
@@ -135,7 +135,8 @@ fn what_comes_back_waits_until_it_is_known_that_it_did_not_go() {
     assert!(outbox.next_batch(after(9_100)).is_some());
 }
 
-/// The session of a conductor may end while the service accepts an event, and its nodes go to others and come back.
+/// The session of a conductor may end while the service accepts an event, and its nodes go to
+/// others and come back.
 #[test]
 fn what_the_service_took_is_not_sent_again_in_a_later_session() {
     let all: Vec<_> = (1..=2).map(|n| event(n, 1, PowerState::On)).collect();

@@ -1,11 +1,15 @@
-//! An hour of faults, in virtual time and from a seed: three conductors with replicas of their own over one log, a compute
-//! service that fails in every way we know, and a ledger of what it heard.
+//! Simulates an hour of faults, in virtual time and from a seed: three conductors with their own
+//! replicas of one log, a Nova that fails in every known way, and a ledger of the events that Nova
+//! accepted.
 //!
-//! The service is down for twenty minutes; it storms with 5xx and 429, refuses a token, answers item by item, is slow, and
-//! loses answers; some requests take many seconds to reach it. Sending conductors are killed and come back, drain and serve
-//! again, stop as a SIGTERM stops them; one is cut off from the log but not from the service, and replicas lag. In the end:
-//! every instance's last delivered state is its machine's, each instance heard its changes in order, nothing was lost, and only
-//! an unanswered event was ever told twice. Bugs are planted to see that the ledger tells.
+//! Nova is down for twenty minutes; it returns bursts of 5xx and 429, refuses a token, fails single
+//! events, is slow, and loses responses; some requests take many seconds to reach it. Sending
+//! conductors are killed and restart, drain and serve again, and stop as on SIGTERM; one is cut off
+//! from the log but not from Nova, and replicas lag.
+//!
+//! At the end, every instance's last delivered state must be its machine's, its changes must have
+//! arrived in order, none may be lost, and only an event without a response may have been delivered
+//! twice. Injected bugs prove that the ledger detects violations.
 
 mod ledger;
 
@@ -26,7 +30,8 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 const HOUR: u64 = 3_600_000;
 const INSTANCES: u128 = 90;
 const CONDUCTORS: u64 = 3;
-/// A session's period, and how much earlier its holder stops and how much later the others believe it.
+/// The session period. The holder stops `MARGIN` earlier, and the others consider it dead `MARGIN`
+/// later.
 const TTL: u64 = 1_000;
 const MARGIN: u64 = 250;
 /// The client's time limit of a request.
@@ -47,17 +52,17 @@ impl Chance {
     }
 }
 
-/// What is wrong with the conductors.
+/// The bug that is injected into the conductors.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Plant {
     Nothing,
     /// A successor does not wait for what its predecessor may have sent.
     NoWait,
-    /// Now and then an event is called told that was never sent.
+    /// Occasionally an event that was never sent is reported as delivered.
     Lose,
-    /// Events are handed over while a request about them is under way.
+    /// Events are handed over while a request for them is in flight.
     HandOverInFlight,
-    /// A notifier forgets what it has under way.
+    /// A notifier loses its record of the requests in flight.
     Forget,
 }
 
@@ -65,14 +70,14 @@ struct Conductor {
     id: u64,
     life: u64,
     alive: bool,
-    /// Told to stop: it ends once it is idle.
+    /// Whether it is shutting down: it ends once it is idle.
     stopping: bool,
-    /// Its release is this entry; it hears of the outcome when it has applied it.
+    /// The log entry of its pending release, whose outcome it sees when it has applied that entry.
     release: Option<usize>,
     /// Cut off from the log and the leader, not from the compute service.
     cut: bool,
     lease_until: u64,
-    /// What it has applied.
+    /// Its replica of the state.
     state: ClusterState,
     applied: usize,
     touched: BTreeSet<Uuid>,
@@ -93,19 +98,19 @@ impl Conductor {
 enum Event {
     /// A machine changes its state.
     Change,
-    /// This conductor applies what has reached it, renews, looks.
+    /// This conductor applies new entries, renews its lease, and runs its notifier.
     Step(u64),
     /// A request reaches the service.
     Arrive(u64),
-    /// Its answer, or what stands for it, reaches this life of the sender.
+    /// The response or error of a request reaches the session that sent it.
     Reply(u64),
     Kill,
     /// A conductor is drained for a while.
     Drain,
     Undrain(u64),
-    /// A conductor is told to stop.
+    /// A conductor gets SIGTERM.
     Stop,
-    /// It has waited long enough for answers: it ends in this life.
+    /// The shutdown deadline of this conductor and incarnation has passed.
     End(u64, u64),
     Start(u64),
     Cut(bool),
@@ -132,7 +137,7 @@ struct World {
     flights: BTreeMap<u64, Flight>,
     ledger: Ledger,
     kills: u32,
-    /// Handed over by living senders.
+    /// The number of events that live senders have handed over.
     handed: usize,
     plant: Plant,
 }
@@ -226,7 +231,7 @@ impl World {
         settings
     }
 
-    /// One that serves, while another one does too.
+    /// Picks a random serving conductor, if at least two are serving.
     fn serving(&mut self) -> Option<u64> {
         let serves = |one: &&Conductor| one.alive && !one.cut && !one.stopping;
         let host = |one: &&Conductor| !self.truth.is_drained(&format!("conductor-{}", one.id));
@@ -241,7 +246,8 @@ impl World {
         all.get(at).copied().filter(|_| all.len() > 1)
     }
 
-    // --- Plans of the operators -------------------------------------------------------------------
+    // --- Plans of the
+    // operators -------------------------------------------------------------------
 
     fn order(&mut self, id: u64, drained: bool) {
         let host = format!("conductor-{id}").into();
@@ -256,7 +262,8 @@ impl World {
         }
     }
 
-    /// SIGTERM: the nodes go first, then what is under way, then the conductor.
+    /// Simulates SIGTERM: the conductor drains its nodes, finishes the requests in flight, and
+    /// ends.
     fn stop(&mut self) {
         if let Some(id) = self.serving() {
             let conductor = self.conductor(id);
@@ -278,7 +285,8 @@ impl World {
         }
     }
 
-    // --- Faults of the conductors -----------------------------------------------------------------
+    // --- Faults of the
+    // conductors -----------------------------------------------------------------
 
     fn start(&mut self, id: u64) {
         let (now, ttl) = (self.now, TTL - MARGIN);
@@ -303,7 +311,7 @@ impl World {
         self.commit(Command::ConductorUp(up));
     }
 
-    /// Kills a conductor, one with a request under way if there is one.
+    /// Kills a conductor that has a request in flight.
     fn kill(&mut self) {
         let sending = self.flights.values().find(|flight| {
             let (id, life) = flight.sender;
@@ -313,7 +321,7 @@ impl World {
         });
         let alive = self.conductors.iter().filter(|one| one.alive).count();
         let Some(id) = sending.map(|flight| flight.sender.0).filter(|_| alive > 1) else {
-            // Nobody is sending this millisecond: soon somebody is.
+            // No conductor is sending right now, so retry shortly.
             self.at(5, Event::Kill);
             return;
         };
@@ -341,12 +349,13 @@ impl World {
         if cut {
             self.at(TTL + MARGIN, Event::Expire(2, life));
         } else if alive {
-            // Its session was declared over: it begins a new life.
+            // Its session has expired, so it starts a new one.
             self.start(2);
         }
     }
 
-    // --- Machines ---------------------------------------------------------------------------------
+    // ---
+    // Machines ---------------------------------------------------------------------------------
 
     fn change(&mut self) {
         if self.now >= HOUR {
@@ -387,7 +396,8 @@ impl World {
         self.at(pause, Event::Change);
     }
 
-    // --- A conductor ------------------------------------------------------------------------------
+    // --- A
+    // conductor ------------------------------------------------------------------------------
 
     fn step(&mut self, id: u64) {
         let now = self.now;
@@ -439,7 +449,8 @@ impl World {
         }
     }
 
-    /// How far behind the log its replica is; in one minute seconds, with a lease all the same.
+    /// Returns how far the replica lags behind the log. For one minute, one conductor lags by
+    /// seconds and still has its lease.
     fn lag(&mut self, id: u64) -> u64 {
         if id == 1 && (53 * 60_000..54 * 60_000).contains(&self.now) {
             4_000
@@ -448,7 +459,7 @@ impl World {
         }
     }
 
-    /// What the notifier's shell does.
+    /// Does the work of the notifier actor.
     fn look(&mut self, id: u64) {
         let mono = Mono(self.now);
         let conductor = self.conductor(id);
@@ -541,7 +552,7 @@ impl World {
             let key = self.count;
             self.flights.insert(key, flight);
             if allowed {
-                // Some hang in a proxy, whatever becomes of their sender.
+                // Some requests hang in a proxy, and arrive even after their sender has died.
                 let way = match self.chance.below(20) {
                     0 => 1 + self.chance.below(15_000),
                     _ => 1 + self.chance.below(200),
@@ -553,7 +564,8 @@ impl World {
         }
     }
 
-    // --- The service ------------------------------------------------------------------------------
+    // --- The
+    // service ------------------------------------------------------------------------------
 
     fn answer(&mut self, key: u64, result: Result<Vec<ItemResult>, ComputeError>, after: u64) {
         if let Some(flight) = self.flights.get_mut(&key) {
@@ -571,10 +583,10 @@ impl World {
         let status = |code| unavailable(Trouble::Status(code));
         let roll = self.chance.below(100);
         match minute {
-            // Down for twenty minutes: no connection, or none that answers.
+            // Down for twenty minutes: connections fail or time out.
             5..=24 if roll < 50 => return self.answer(key, unavailable(Trouble::Unreachable), 3),
             5..=24 => return self.answer(key, unavailable(Trouble::Timeout), REQUEST_LIMIT),
-            // A storm.
+            // A burst of errors.
             26..=32 if roll < 30 => return self.answer(key, batch_error(500), 50),
             26..=32 if roll < 50 => return self.answer(key, status(503), 50),
             26..=32 if roll < 60 => return self.answer(key, status(429), 50),
@@ -608,7 +620,7 @@ impl World {
                 self.ledger.hear(instance, said);
             }
         }
-        // Taken; the answer may be late or lost.
+        // Nova has accepted the events, but the response may be late or lost.
         match minute {
             35..=39 if roll < 25 => self.answer(key, unavailable(Trouble::Reset), 20),
             35..=39 if roll < 35 => self.answer(key, unavailable(Trouble::Timeout), REQUEST_LIMIT),
@@ -687,7 +699,7 @@ fn an_hour_of_faults_ends_with_every_state_told_in_order_and_nothing_lost() {
     }
 }
 
-/// Some seed shows the planted bug, in these words or those.
+/// Asserts that some seed detects the injected bug, with one of these messages.
 fn assert_caught(plant: Plant, words: &[&str]) {
     let found = (1..=5).find_map(|seed| {
         let mut world = World::new(seed, plant);
@@ -706,7 +718,7 @@ fn the_ledger_catches_successors_that_do_not_wait() {
     assert_caught(Plant::NoWait, &["out of order", "told again"]);
 }
 
-/// It takes two minutes: few hours have a handover in the moment that shows it.
+/// Takes two minutes: few seeds have a handover at the moment that exposes the bug.
 #[test]
 fn the_ledger_catches_events_handed_over_while_they_are_under_way() {
     assert_caught(Plant::HandOverInFlight, &["out of order", "told"]);

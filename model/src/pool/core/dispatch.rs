@@ -1,4 +1,4 @@
-//! Which job leaves next, and what the passing of time does to those that wait.
+//! Chooses the next job to start, and handles the timers of waiting jobs.
 
 use super::{
     BlockKey, Class, Effect, Flight, JobId, Lane, Mono, PoolRefusal, Priority, RECOVERY_FIRST,
@@ -29,7 +29,8 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// The next job to leave: by strict priority, but for the guard's turns.
+    /// Returns the next job to start: by strict priority, except on the turns of the starvation
+    /// guard.
     pub(super) fn choose(&self) -> Option<(Class, JobId, BlockKey)> {
         let (turn, guard) = (
             self.starts / self.settings.guard_every,
@@ -50,7 +51,7 @@ impl<T> SyncPool<T> {
         found.map(|(class, (id, block))| (class, id, block))
     }
 
-    /// Whether half of the places are free, and sensors are below their own limit.
+    /// Whether half of the slots are free, and sensors are below their own limit.
     const fn has_spare_room(&self) -> bool {
         self.in_flight[0] * 2 < self.knee.limit()
             && self.sensors_in_flight < self.sensor_knee.limit()
@@ -103,7 +104,7 @@ impl<T> SyncPool<T> {
         };
         let wanted = state.timeout(&entry.job, now, &self.settings);
         let budget = wanted.min(deadline.since(now));
-        // Slow sensors stay in their lane: the places of suspects are for power sync.
+        // Slow sensor calls stay in their lane: the suspect slots are for power sync.
         let usual = if class.is_sensors() {
             budget
         } else {
@@ -165,7 +166,7 @@ impl<T> SyncPool<T> {
         self.has_room(Lane::Suspect, false)
     }
 
-    /// Moves a late call out of the healthy lane, so that its place is free.
+    /// Moves a late call out of the healthy lane, to free its slot.
     pub(super) fn note_late(&mut self, now: Mono, id: JobId) {
         let Some(entry) = self.jobs.get_mut(&id) else {
             return;

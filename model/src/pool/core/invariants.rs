@@ -3,7 +3,7 @@
 use super::{BTreeMap, BTreeSet, Block, BlockKey, LANES, Lane, Priority, SyncPool};
 
 impl<T> SyncPool<T> {
-    /// Checks every index against the jobs, and that nothing that could leave is still here.
+    /// Checks every index against the jobs, and that no job which could start is still waiting.
     pub(in super::super) fn assert_sound(&self) {
         let mut in_flight = [0; LANES];
         let mut waiting = [0; Priority::COUNT];

@@ -1,12 +1,12 @@
-//! What the end of a call teaches: about the BMC, about the network, and how much room suspects deserve.
+//! Updates the BMC's state, the concurrency limit and the suspect quota from the outcome of a call.
 
 use super::{BmcError, BmcKey, Flight, Job, Lane, Mono, Outcome, Priority, SyncPool};
 use crate::machine::Call;
 use std::time::Duration;
 
-/// Conversations in the suspect lane that are always allowed.
+/// The minimum number of concurrent calls in the suspect lane.
 const SUSPECT_QUOTA_MIN: usize = 32;
-/// Idle BMCs looked at for forgetting with each job that ends, so all are seen within half as many jobs.
+/// BMCs checked for eviction whenever a job ends, so that all are visited within half as many jobs.
 const SWEEP_STEP: usize = 2;
 
 impl<T> SyncPool<T> {
@@ -34,7 +34,7 @@ impl<T> SyncPool<T> {
             Outcome::NotMade => {}
             Outcome::Lost => self.counters.lost += 1,
             Outcome::Answered if job.call.is_about_upload() => self.counters.answered += 1,
-            // A BMC may be slow or fail at its sensors, and tell the power state as ever.
+            // A BMC may be slow or fail at its sensors, and still report the power state normally.
             Outcome::Failed(error) if job.priority == Priority::Sensors => {
                 self.counters.failed += 1;
                 if flight.telling && matches!(error, BmcError::Silent { .. }) {
@@ -56,7 +56,7 @@ impl<T> SyncPool<T> {
                 let inflation = state.answered(Some(rtt), now);
                 self.counters.answered += 1;
                 self.counters.rtt.record(rtt);
-                // Only short reads tell about the network.
+                // Only short reads measure the network.
                 self.knee.answered(
                     now,
                     flight.started,
@@ -68,7 +68,8 @@ impl<T> SyncPool<T> {
                 if flight.telling {
                     state.silent(error.clone(), now, spread, &self.settings);
                     let silent = matches!(error, BmcError::Silent { .. });
-                    // A probe for another conductor is expected to fail, which tells nothing of the load.
+                    // A probe for another conductor is expected to fail, so it does not indicate
+                    // overload.
                     if silent && !was_suspect && job.call != Call::LogIn {
                         self.knee.silent(flight.started);
                     }
@@ -83,11 +84,11 @@ impl<T> SyncPool<T> {
                 state.busy(error.clone(), *retry_after, now, &self.settings);
             }
             Outcome::Failed(BmcError::Garbled { .. } | BmcError::Tls { .. }) => {
-                // It is there, and that is all: a round trip of half a conversation teaches nothing.
+                // The BMC is reachable, but the time of an incomplete call is not a valid sample.
                 self.counters.failed += 1;
                 state.answered(None, now);
             }
-            // Nothing was asked, or of nobody: neither tells about the BMC.
+            // No request reached a BMC, so its state stays unchanged.
             Outcome::Failed(BmcError::Misconfigured { .. } | BmcError::SessionOver { .. }) => {
                 self.counters.failed += 1;
             }
@@ -97,9 +98,10 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Suspects that stay silent are dead and load nothing, so more of them may be waited for at once; suspects that
-    /// answer are alive, so it is the network that is slow, and this lane has to shrink with the other. One answer
-    /// outweighs four silences: in an overloaded network most calls may fail, at dead BMCs all do.
+    /// Adapts the quota of the suspect lane. Suspects that time out are dead and cause no load, so
+    /// the quota grows. Suspects that respond indicate a slow network, so it shrinks. One response
+    /// outweighs four timeouts: in an overloaded network most calls may fail, but at dead BMCs all
+    /// do.
     pub(super) fn adapt_suspects(&mut self, answered: bool) {
         let least = SUSPECT_QUOTA_MIN.max(self.knee.limit() / 4);
         let quota = if answered {
@@ -110,7 +112,7 @@ impl<T> SyncPool<T> {
         self.suspect_quota = quota.max(least).min(self.settings.suspects_max);
     }
 
-    /// Drops what was learned about BMCs that nobody has asked about for long.
+    /// Drops the state of BMCs that have had no job for a long time.
     pub(super) fn sweep(&mut self, now: Mono) {
         for _ in 0..SWEEP_STEP {
             let Some((key, state)) = self.bmcs.range(self.sweep_from..).next() else {
@@ -119,7 +121,7 @@ impl<T> SyncPool<T> {
             };
             let key = *key;
             let idle = state.flying.is_none() && state.queue.is_empty();
-            // An auth breaker outlives its BMC's silence: forgetting it would spend a login.
+            // Keep a BMC with an open auth breaker: dropping it would allow another failed login.
             let barred = state.auth_broken().is_some_and(|(_, until)| now < until);
             let old = now.since(state.touched_at) >= self.settings.forget_after;
             if idle && old && !barred {

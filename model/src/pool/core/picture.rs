@@ -1,4 +1,4 @@
-//! The pool as operators see it.
+//! The statistics of the pool for operators.
 
 use super::super::stats::{AUTH_BROKEN_MAX, AuthBroken, PoolStats, SLOWEST_MAX, SlowBmc};
 use super::SyncPool;
@@ -6,7 +6,8 @@ use crate::env::Mono;
 use std::time::Duration;
 
 impl<T> SyncPool<T> {
-    /// Takes the pool's picture: one walk over all BMCs, about 10 ms for 100,000. For people and scrapers, not for decisions.
+    /// Returns the statistics. It walks over all BMCs, about 10 ms for 100,000, so it is for
+    /// operators and metrics, not for decisions.
     #[must_use]
     pub fn stats(&self, now: Mono) -> PoolStats {
         let mut stats = PoolStats {

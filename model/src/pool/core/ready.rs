@@ -1,4 +1,5 @@
-//! Which jobs could leave: the offer of each BMC, the ready sets of the blocks, and the heads of the blocks with room.
+//! Tracks which jobs could start: the offer of each BMC, the ready sets of the blocks, and the
+//! first job of each block with free slots.
 
 use super::super::bmc_state::Gate;
 use super::{
@@ -8,8 +9,8 @@ use super::{
 use std::collections::BTreeSet;
 
 impl<T> SyncPool<T> {
-    /// Looks anew at what this BMC may do next: rejects what its breakers bar, and offers its best job or notes when
-    /// to look again.
+    /// Re-evaluates the jobs of this BMC: rejects those that its breakers block, and offers the
+    /// best job or schedules the next check.
     pub(super) fn offer(&mut self, now: Mono, key: BmcKey, out: &mut Vec<Effect<T>>) {
         self.retract(key);
         let mut shut = Vec::new();
@@ -31,7 +32,7 @@ impl<T> SyncPool<T> {
                 }
                 Gate::Open(_) => {}
                 Gate::Later(at) => hold = Some(hold.map_or(at, |hold| hold.min(at))),
-                // The favourite of the guard is met twice.
+                // `candidates` yields the job that the starvation guard favours twice.
                 Gate::Shut(_) if shut.iter().any(|(barred, _)| *barred == id) => {}
                 Gate::Shut(refusal) => shut.push((id, refusal)),
             }
@@ -44,7 +45,8 @@ impl<T> SyncPool<T> {
             }
         }
         if let Some((class, id, block)) = offer {
-            // Two nodes may write one BMC's address in blocks of different size; the state keeps the one in use.
+            // Two nodes may place one BMC in blocks of different size; the state keeps the block in
+            // use.
             if let Some(state) = self.bmcs.get_mut(&key) {
                 state.block = block;
             }
@@ -57,7 +59,7 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Takes the BMC's offer and hold back.
+    /// Removes the BMC's offer and hold.
     pub(super) fn retract(&mut self, key: BmcKey) {
         let Some(state) = self.bmcs.get_mut(&key) else {
             return;
@@ -74,7 +76,7 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Brings `eligible` in line with one ready set of a block.
+    /// Updates `eligible` from one ready set of a block.
     pub(super) fn list(&mut self, key: BlockKey, class: Class) {
         let Some(block) = self.blocks.get_mut(&key) else {
             return;
@@ -113,7 +115,7 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Removes a waiting job from every set and tells its asker why.
+    /// Removes a waiting job from every set and reports the refusal to its caller.
     pub(super) fn reject(&mut self, id: JobId, refusal: PoolRefusal, out: &mut Vec<Effect<T>>) {
         self.counters.refused(&refusal);
         let Some(Entry { job, payload, .. }) = self.jobs.remove(&id) else {
@@ -138,7 +140,7 @@ impl<T> SyncPool<T> {
 }
 
 impl Block {
-    /// Whether a job of this class may leave. Sensors leave half of the places free.
+    /// Whether a job of this class may start. Sensors leave half of the slots free.
     pub(super) const fn has_room(&self, class: Class, settings: &PoolSettings) -> bool {
         let places = match class.lane() {
             Lane::Healthy if class.is_sensors() => settings.block_max.div_ceil(2),

@@ -69,11 +69,11 @@ fn a_probe_is_short_and_a_bmc_that_became_slow_gets_more_time() {
         budgets.push(budget);
         rig.end(id, Outcome::Failed(&silent()));
     }
-    // Since the first silence it has to log in again.
+    // After the first timeout, the call includes a login.
     assert_eq!(budgets, [secs(2), secs(5), secs(8), secs(5)]);
 }
 
-/// A BMC that takes six seconds for a read is not dead because it was away for a while.
+/// A BMC that needs six seconds per read must be able to pass a probe after an outage.
 #[test]
 fn a_probe_gives_a_slow_bmc_what_it_needs() {
     let mut rig = Rig::new(PoolSettings::default());
@@ -325,12 +325,12 @@ fn a_login_that_was_refused_elsewhere_is_not_tried_here() {
         let refusal = rig.refusal(job(rig.now, 1, priority));
         assert_eq!(refusal.last_error(), Some(&refused()), "{refusal}");
     }
-    // Told again, the time does not begin anew.
+    // Reporting the same refusal again does not restart the backoff.
     rig.pass(secs(600));
     bar(&mut rig);
     rig.pass(secs(300));
     rig.ask(job(rig.now, 1, Priority::Sync), Outcome::Answered);
-    // Whom it answered itself, it believes more than the record.
+    // A response that the pool has received itself overrides the record.
     bar(&mut rig);
     rig.ask(job(rig.now, 1, Priority::Sync), Outcome::Answered);
     assert_eq!(rig.pool.stats(rig.now).auth_broken_total, 0);
@@ -369,14 +369,14 @@ fn each_reason_to_try_a_refused_login_allows_one_attempt() {
         &mut rig.out,
     );
     rig.refusal(with(5));
-    // Two questions leave for the new reason; the answer to the first is the answer to both.
+    // Two jobs are submitted with the new reason; the refusal of the first also rejects the second.
     let attempt = rig.submit(with(6));
     rig.submit(with(6));
     assert_eq!(rig.started(), [attempt]);
     rig.end(attempt, Outcome::Failed(&refused()));
     assert_eq!(rig.rejected().len(), 1);
     rig.refusal(with(6));
-    // The record says "refused" again, and then that another conductor was refused for a reason that is news here.
+    // The record shows a refusal again, and then one of another conductor with a newer reason.
     rig.refusal(with(0));
     rig.pool.bar(
         rig.now,

@@ -1,4 +1,4 @@
-//! Laws that hold for every sequence of events.
+//! Property tests: invariants that hold for every sequence of events.
 
 use super::*;
 use proptest::prelude::*;
@@ -48,7 +48,7 @@ enum Fate {
     Rejected,
 }
 
-/// The pool beside a naive account of every job.
+/// The pool, and a naive model of the state of every job.
 struct Account {
     rig: Rig,
     /// By ticket, which is unique here.
@@ -56,7 +56,7 @@ struct Account {
 }
 
 impl Account {
-    /// Books the effects, and checks each against the account.
+    /// Records the effects, and checks each against the model.
     fn book(&mut self) {
         for effect in std::mem::take(&mut self.rig.out) {
             let (ticket, fate) = match effect {
@@ -199,7 +199,7 @@ proptest! {
         for (ticket, event) in events.into_iter().enumerate() {
             account.run(ticket as u64, event);
         }
-        // Everything ends by itself once calls end and time passes, and the pool says when.
+        // Every job ends once calls end and time passes, and `wake_at` gives the times.
         for _ in 0..2_000 {
             while let Some(ticket) = account.flying().pop() {
                 account.end(ticket, 7);

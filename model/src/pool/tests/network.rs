@@ -1,9 +1,10 @@
-//! A management network of known capacity: whether the pool finds its knee, and what outages cost those they do not hit.
+//! Simulates a management network of known capacity, to test that the pool finds the best
+//! concurrency limit and that outages hardly affect healthy BMCs.
 
 use super::*;
 use std::collections::BTreeMap;
 
-/// A switch that passes `per_second` conversations, queues `queue` of them, and drops the rest.
+/// A switch that passes `per_second` calls, queues `queue` of them, and drops the rest.
 #[derive(Clone, Copy)]
 struct Switch {
     per_second: u64,
@@ -11,19 +12,19 @@ struct Switch {
     rtt_us: u64,
     /// BMCs that do not answer during the outage, of every hundred.
     dead_percent: u64,
-    /// From when to when, in seconds.
+    /// The start and end of the outage, in seconds.
     outage: (u64, u64),
     /// BMCs behind it.
     bmcs: u64,
-    /// Each wants to be read this often; 0: again at once.
+    /// The interval between reads of each BMC; 0 means again at once.
     interval_us: u64,
-    /// Those that are due within so long of each other are due together.
+    /// The granularity of due times: reads within this interval are submitted together.
     beat_us: u64,
 }
 
 const FOR_EVER: (u64, u64) = (0, 1_000_000);
 
-/// A switch whose BMCs always want to be read again.
+/// A switch whose BMCs are read continuously.
 const BUSY: Switch = Switch {
     per_second: 1_000,
     queue: 100,
@@ -43,8 +44,8 @@ const CALM: Switch = Switch {
     ..BUSY
 };
 
-/// 10,000 machines of a conductor, read every 16 s in beats of a quarter of a second, by a simulator that
-/// has half a core.
+/// 10,000 machines of a conductor, read every 16 s in beats of a quarter of a second, by a
+/// simulator that has half a core.
 const BEATS: Switch = Switch {
     per_second: 30_000,
     queue: 1_000,
@@ -60,18 +61,18 @@ struct World {
     pool: SyncPool<()>,
     now_us: u64,
     busy_until_us: u64,
-    /// What happens when: the end of a call, or a new wish of a BMC.
+    /// The scheduled events by time: the end of a call, or the next read of a BMC.
     agenda: BTreeMap<(u64, u64), Happening>,
     sequence: u64,
     answers: u64,
-    /// When each BMC was to be read, and when it last answered.
+    /// When each BMC's read was due; `answered_us` has its last response.
     wished_us: Vec<u64>,
     answered_us: Vec<u64>,
-    /// What BMCs that were never hit waited from wish to answer.
+    /// The latencies from due time to response of the BMCs that the outage does not affect.
     lags_us: Vec<u64>,
 }
 
-/// First pause before a client asks again.
+/// The first delay before a client retransmits.
 const RETRY_US: u64 = 500_000;
 
 #[derive(Clone, Copy)]
@@ -84,7 +85,7 @@ struct Call {
 
 enum Happening {
     Answer(JobId, u64),
-    /// The next datagram of a call, unless an answer to an earlier one comes at that time.
+    /// The retransmission of a call, with the arrival time of the response to an earlier datagram.
     Again(Call, u64),
     Silence(JobId),
     Wish(u64),
@@ -131,7 +132,7 @@ impl World {
         }
     }
 
-    /// A BMC wants to be read again: after its interval, or from `at` if it is never content.
+    /// Schedules the next read of a BMC: after its interval, or at `at` if it is read continuously.
     fn wish_again(&mut self, bmc: u64, at: u64) {
         let due = self.wished_us[index(bmc)] + self.switch.interval_us;
         let at = if self.switch.interval_us == 0 {
@@ -186,7 +187,7 @@ impl World {
                 Happening::Answer(call.id, answer_at - call.sent_us),
             );
         } else if again_at < call.gives_up_us {
-            // The answer to an earlier datagram may still come first; it is then the one that counts.
+            // The response to an earlier datagram may still arrive first, and then counts.
             let pause_us = call.pause_us * 2;
             self.plan(
                 again_at,
@@ -291,7 +292,7 @@ fn index(bmc: u64) -> usize {
     usize::try_from(bmc).unwrap()
 }
 
-/// Only the limit counts here.
+/// Returns settings in which only the concurrency limit restricts the pool.
 fn unpaced() -> PoolSettings {
     PoolSettings {
         packets_per_second: 100_000_000,
@@ -319,7 +320,7 @@ fn from(limit: usize) -> PoolSettings {
     }
 }
 
-/// The best that any fixed limit makes of this switch, tried in steps of a third.
+/// Returns the best throughput of any fixed limit on this switch, tried in steps of a third.
 fn best_fixed(switch: Switch) -> u64 {
     let limits = std::iter::successors(Some(8usize), |limit| Some(limit * 4 / 3));
     let rate = |limit| World::new(switch, fixed(limit)).rate(5, 15);
@@ -353,7 +354,7 @@ fn the_knee_of_a_switch_with_short_queues() {
     finds_the_knee(Switch { queue: 16, ..BUSY });
 }
 
-/// Its round trips stay below what counts as quick until the queue is nearly full.
+/// Its round-trip times stay below `QUICK` until the queue is nearly full.
 #[test]
 fn the_knee_of_a_quick_switch_with_short_queues() {
     finds_the_knee(Switch {
@@ -381,7 +382,7 @@ fn dead_bmcs_do_not_hide_the_knee() {
     });
 }
 
-/// What throughput says by the clock is the demand then, whatever the limit.
+/// Here, responses per second of wall time only measure the demand, whatever the limit.
 #[test]
 fn a_whole_beat_fits_into_the_limit_even_after_a_tenth_of_the_fleet_fell_silent() {
     let together = 10_000 * 256 / 16_000;
@@ -404,8 +405,8 @@ fn a_whole_beat_fits_into_the_limit_even_after_a_tenth_of_the_fleet_fell_silent(
     }
 }
 
-/// A small fleet wants so little at a time that no limit delays it. A rack that dies looks like loss to it, and lowers the
-/// limit for nothing; the burst of a takeover must not pay for that.
+/// A small fleet has so little demand that the limit delays nothing. A failed rack looks like loss,
+/// and lowers the limit needlessly. That must not slow down the burst of a takeover.
 #[test]
 fn a_limit_that_was_lowered_while_little_was_wanted_is_found_again_at_once() {
     let switch = Switch {
@@ -419,7 +420,7 @@ fn a_limit_that_was_lowered_while_little_was_wanted_is_found_again_at_once() {
         ..BUSY
     };
     let burst = |outage| {
-        // Silences that come soon lower the limit.
+        // Short timeouts make the limit drop.
         let settings = PoolSettings {
             login_timeout_min: secs(2),
             ..PoolSettings::default()
@@ -427,7 +428,7 @@ fn a_limit_that_was_lowered_while_little_was_wanted_is_found_again_at_once() {
         let mut world = World::new(Switch { outage, ..switch }, settings);
         world.run_until(secs(300));
         let limit = world.pool.stats(Mono(world.now_us / 1000)).limit;
-        // Everybody at once, as when their former owner has died.
+        // All reads become due at once, as after a takeover.
         for happening in std::mem::take(&mut world.agenda).into_values() {
             let now = world.now_us;
             world.plan(now, happening);
@@ -455,7 +456,7 @@ fn a_limit_that_was_lowered_while_little_was_wanted_is_found_again_at_once() {
     );
 }
 
-/// What all but one in a hundred of the reads of healthy BMCs took, in microseconds.
+/// Returns the 99th percentile of the read latency of healthy BMCs, in microseconds.
 fn lag_p99(switch: Switch) -> u64 {
     let mut world = World::new(switch, PoolSettings::default());
     world.run_until(secs(100));
@@ -478,7 +479,8 @@ fn the_healthy_do_not_notice_that_a_tenth_of_the_fleet_is_gone() {
         outage: (120, 1_000_000),
         ..CALM
     });
-    // The age of a reading is its interval of 60 s and this: the outage may cost half a percent of it.
+    // The age of a reading is its interval of 60 s plus this latency. The outage may add half a
+    // percent to it.
     assert!(holed <= whole + 300_000, "{holed} us instead of {whole} us");
 }
 
@@ -508,8 +510,8 @@ fn after_a_blackout_everybody_is_read_again_and_nothing_is_flooded() {
     );
 }
 
-/// What a management network sees when all conductors start at once, or when it comes back and every node asks at that moment:
-/// nobody spreads the wishes here, so it is the pool alone that keeps them from flooding the switch.
+/// When all conductors start at once or the network recovers, every node is due at the same moment.
+/// Nothing spreads the reads here, so only the pool keeps them from flooding the switch.
 #[test]
 fn a_whole_fleet_that_is_due_at_once_leaves_in_turns() {
     let mut world = World::new(CALM, PoolSettings::default());
@@ -523,7 +525,8 @@ fn a_whole_fleet_that_is_due_at_once_leaves_in_turns() {
         let stats = world.pool.stats(Mono(world.now_us / 1000));
         most = most.max(stats.in_flight);
     }
-    // 20,000 at 1,000 a second take 20 s at best. While the pool looks for the knee, a few calls lose all their datagrams.
+    // 20,000 at 1,000 a second take 20 s at best. While the pool looks for the knee, a few calls
+    // lose all their datagrams.
     let stats = world.pool.stats(Mono(world.now_us / 1000));
     let unread = world.answered_us.iter().filter(|at| **at == 0).count();
     let silent = stats.counters.silent;
@@ -531,7 +534,7 @@ fn a_whole_fleet_that_is_due_at_once_leaves_in_turns() {
         unread <= 100 && silent <= 100,
         "{unread} unread, {silent} silent"
     );
-    // They are due again with everybody else, at one moment, and then nobody is left out.
+    // The unread BMCs are due again together with all others, and then all are read.
     world.run_until(secs(170));
     let stats = world.pool.stats(Mono(world.now_us / 1000));
     let stale = world.answered_us.iter().filter(|at| **at < 60_000_000);

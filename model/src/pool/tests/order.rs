@@ -1,4 +1,4 @@
-//! Who leaves when.
+//! Tests of the order in which jobs start.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Reads of sensors use only what nobody else wants.
+//! Tests that sensor reads use only spare capacity.
 
 use super::*;
 
@@ -58,7 +58,7 @@ fn sensors_yield_to_a_full_network_and_leave_the_limit_of_power_sync_alone() {
                 } else {
                     Outcome::Failed(&error)
                 };
-                // `Rig::end` would check all 3,000 each time.
+                // `PoolFixture::end` would check all 3,000 jobs each time.
                 rig.pool
                     .finished(rig.now, id, ms(300), outcome, &mut rig.out);
             }

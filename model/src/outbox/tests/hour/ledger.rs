@@ -1,4 +1,4 @@
-//! What the service heard, and whether that is what it should have heard.
+//! Records the events that Nova accepted, and checks them against the expected ones.
 
 use super::*;
 use crate::command::EventDone;
@@ -15,9 +15,9 @@ pub(super) struct Said {
 #[derive(Default)]
 pub(super) struct Ledger {
     heard: BTreeMap<Uuid, Vec<Said>>,
-    /// Requests whose answer reached a living sender that could tell the log.
+    /// The requests whose response reached a live sender with access to the log.
     answered: BTreeMap<u64, (u64, u64)>,
-    /// Events that the log called done.
+    /// The events that the log marked as done.
     done: BTreeSet<(Uuid, u64)>,
     ended: BTreeMap<(Uuid, u64), usize>,
 }
@@ -31,7 +31,7 @@ impl Ledger {
         self.answered.insert(flight, sender);
     }
 
-    /// The log is about to hear that these are done.
+    /// Records that these events are about to be marked as done in the log.
     pub(super) fn done(&mut self, truth: &ClusterState, done: &[EventDone]) {
         for one in done {
             let heard = self.heard.get(&one.instance).map_or(0, Vec::len);
@@ -45,7 +45,8 @@ impl Ledger {
         }
     }
 
-    /// Checks everything; how many events were heard, and how many of them again; or what is wrong.
+    /// Checks all invariants. Returns the number of accepted events and of repeats among them, or
+    /// the violation.
     pub(super) fn check(&self, truth: &ClusterState) -> Result<(usize, usize), String> {
         let (mut events, mut repeats) = (0, 0);
         for node in truth.nodes() {
@@ -75,7 +76,7 @@ impl Ledger {
         Ok((events, repeats))
     }
 
-    /// Told again: only where nobody could know of the first time.
+    /// Checks a repeated delivery, which is allowed only if the outcome of the first was unknown.
     fn check_repeat(
         &self,
         instance: Uuid,
